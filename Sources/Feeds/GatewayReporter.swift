@@ -112,6 +112,7 @@ actor GatewayReporter {
     let tunnels = Dictionary(grouping: status.tunnels, by: \.slice)
     for slice in known.keys {
       known[slice]?.isSilent = false
+      known[slice]?.plan = status.plan
       known[slice]?.failure =
         failures[slice] ?? (agent.problem.isEmpty ? agent.unserved[slice] ?? "" : agent.problem)
       known[slice]?.listen = status.listen.description

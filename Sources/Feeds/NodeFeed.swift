@@ -55,7 +55,7 @@ public struct NodeFeed: Service, Sendable {
   static var watched: WatchConfiguration {
     var configuration = WatchConfiguration(.nodeNetworks)
     configuration.isOptional = true
-    configuration.keeps = [["spec"], ["status", "conditions"]]
+    configuration.keeps = [["metadata", "generation"], ["spec"], ["status"]]
     configuration.limits = ObjectStore.Limits(objects: NodeComposer.nodeLimit, bytes: 256 << 20)
     return configuration
   }
@@ -89,6 +89,11 @@ public struct NodeFeed: Service, Sendable {
         node: name, document: path, transport: transport, watch: watch, logger: logger)
       await reporter.run()
     }
+    let acknowledger: NodeAcknowledger? =
+      if case .node(let name) = subject {
+        NodeAcknowledger(node: name, document: path, transport: transport)
+      } else { nil }
+    let acknowledgements = Task { await acknowledger?.run() }
     var written = (try? PrivateFile.read(path, limit: Self.limit))?.bytes
     var told: [UInt8]?
     var complaint = ""
@@ -98,6 +103,7 @@ public struct NodeFeed: Service, Sendable {
       do {
         guard let document = try Self.document(subject, objects) else { continue }
         try tell(objects, &told)
+        await acknowledger?.expect(document, from: objects)
         guard document != written else { continue }
         try Self.write(document, to: path)
         written = document
@@ -116,7 +122,10 @@ public struct NodeFeed: Service, Sendable {
       }
     }
     reports.cancel()
+    acknowledgements.cancel()
     await reports.value
+    await acknowledgements.value
+    await acknowledger?.withdraw()
     await watch.stop()
     await transport.shutdown()
   }

@@ -1,4 +1,5 @@
 public import Base
+internal import COpenSSL
 internal import Foundation
 public import Tunnel
 
@@ -31,6 +32,13 @@ public struct GatewayPlanFile: Hashable, Sendable {
 
   /// A plan of every slice and peer that one gateway may have fits.
   public static let limit = 32 << 20
+
+  /// Returns the SHA-256 of a plan file in hex, by which a gateway acknowledges it.
+  public static func digest(of json: [UInt8]) -> String {
+    var out = [UInt8](repeating: 0, count: 32)
+    EVP_Digest(json, json.count, &out, nil, EVP_sha256(), nil)
+    return out.hex
+  }
 
   /// The sentence says which field is wrong.
   public init(json: [UInt8]) throws(GatewayError) {

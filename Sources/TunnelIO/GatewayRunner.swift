@@ -12,6 +12,8 @@ package protocol GatewayRunner: Sendable {
   var latestStatus: GatewayStatus? { get }
   /// Why all tunnels are missing, as a sentence.
   var problem: String? { get }
+  /// Whether it still runs an earlier plan.
+  var isLagging: Bool { get }
   /// Called several times a second.
   func look()
   func stop()
@@ -22,4 +24,5 @@ extension Gateway: GatewayRunner {
   package func apply(_ plan: GatewayPlan, isComplete: Bool) -> [String: String] { apply(plan) }
   package var latestStatus: GatewayStatus? { status() }
   package var problem: String? { nil }
+  package var isLagging: Bool { false }
 }

@@ -16,6 +16,8 @@ public struct GatewayStatus: Hashable, Sendable {
   public var services: [ServiceTraffic]
   /// The library that seals and opens packets, where it is known.
   public var cipherLibrary: String?
+  /// The digest of the plan file that is in force; `nil` inside the daemon and in release 0.1.0.
+  public var plan: String?
 
   package init(
     replica: String = GatewayStatus.first, listen: IPEndpoint, tunnels: [TunnelStatus],

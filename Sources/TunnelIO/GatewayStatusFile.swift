@@ -19,7 +19,7 @@ public enum GatewayStatusFile {
       tunnels: status.tunnels.map(Text.Tunnel.init),
       drops: counts(status.drops), queues: status.queues.map(Text.Queue.init),
       services: status.services.map(Text.Service.init), cipherLibrary: status.cipherLibrary,
-      failures: failures)
+      failures: failures, plan: status.plan)
     return (try? encoder.encode(text)).map { Array($0) } ?? Array("{}".utf8)
   }
 
@@ -36,11 +36,12 @@ public enum GatewayStatusFile {
     guard let listen = IPEndpoint(text.listen) else {
       throw .refused("the gateway's status: \"\(text.listen)\" is not an address")
     }
-    let status = GatewayStatus(
+    var status = GatewayStatus(
       replica: text.replica ?? GatewayStatus.first, listen: listen,
       tunnels: text.tunnels.map(\.status), drops: list(text.drops),
       queues: text.queues.map(\.status), services: text.services.map(\.status),
       cipherLibrary: text.cipherLibrary)
+    status.plan = text.plan
     return (status, text.failures ?? [:])
   }
 
@@ -63,6 +64,7 @@ public enum GatewayStatusFile {
     var services: [Service]
     var cipherLibrary: String?
     var failures: [String: String]?
+    var plan: String?
   }
 }
 

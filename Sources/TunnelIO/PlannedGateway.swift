@@ -12,7 +12,8 @@ package final class PlannedGateway: GatewayRunner {
   private let state: Mutex<State>
 
   private struct State {
-    var written: [UInt8] = []
+    /// The digest of the plan file.
+    var written = ""
     /// What the file of an earlier process has and the first plan lacks.
     var inherited: GatewayPlan?
     var status: GatewayStatus?
@@ -40,6 +41,7 @@ package final class PlannedGateway: GatewayRunner {
 
   package var latestStatus: GatewayStatus? { state.withLock { $0.status } }
   package var problem: String? { state.withLock { $0.problem } }
+  package var isLagging: Bool { state.withLock { $0.status?.plan ?? $0.written != $0.written } }
 
   package func apply(_ plan: GatewayPlan, isComplete: Bool) -> [String: String] {
     var plan = plan
@@ -57,9 +59,10 @@ package final class PlannedGateway: GatewayRunner {
       workers: configuration.workers, plan: plan)
     do {
       let json = try file.json()
-      guard state.withLock({ $0.written != json }) else { return state.withLock { $0.failures } }
+      let digest = GatewayPlanFile.digest(of: json)
+      guard state.withLock({ $0.written != digest }) else { return state.withLock { $0.failures } }
       try PrivateFile.write(json, to: path)
-      state.withLock { $0.written = json }
+      state.withLock { $0.written = digest }
     } catch {
       let reason = (error as? FileError)?.reason ?? "\(error)"
       let text = "cannot write the gateway's plan \(path): \(reason)"

@@ -29,6 +29,18 @@ class InForce(unittest.TestCase):
                 status, _ = a.fetch("shop", f"http://{addresses[0]}:8080/", timeout=1)
                 self.assertEqual(status, 200)
 
+    def test_the_wait_ends_after_gateway_processes_run_the_new_plan(self):
+        with clusters.Lab(gateway_processes=dict.fromkeys("abc", 1)) as lab:
+            story = demo.Demo(lab, lambda text: None)
+            story.form_cluster_set()
+            story.push_slice()
+            path = lab.directory / "blue.yaml"
+            for members in ("ab", "abc", "ac"):
+                path.write_text(demo.manifest(members))
+                lab.clusters["a"].cli("apply", "-f", path, "--wait", "--yes")
+                status = json.loads((lab.clusters["a"].directory / "gateway.json.status").read_text())
+                self.assertEqual({tunnel["cluster"] for tunnel in status["tunnels"]}, set(members[1:]))
+
     def test_a_dead_member_is_named(self):
         with clusters.Lab() as lab:
             demo.Demo(lab, lambda text: None).form_cluster_set()

@@ -44,6 +44,8 @@ struct GatewayOperator: Sendable {
   private var replicas: [Int] = []
   private var exposure = GatewayWorkloads.Exposure.nodePort
   private var isStale = true
+  /// By replica, the digest of the plan that it should run.
+  private var digests: [Int: String] = [:]
   private var gateway = Slices.GatewayState()
 
   init(_ configuration: Configuration, _ workloads: GatewayWorkloads, _ plans: GatewayPlans) {
@@ -84,11 +86,11 @@ struct GatewayOperator: Sendable {
     reports.update(objects, changed: changed, now: now.instant)
     let isConcerned =
       changed.map { changed in changed.contains { self.isConcerned($0, objects) } } ?? true
-    if isConcerned || isViewChanged { isStale = true }
+    if isConcerned || isViewChanged { (isStale, digests) = (true, [:]) }
     let (state, waiting) = GatewayReconciler.desired(view, cluster: configuration.cluster)
     if state != gateway {
       gateway = state
-      isStale = true
+      (isStale, digests) = (true, [:])
     }
     settle(view, isNeeded: !state.tunnels.isEmpty || !waiting.isEmpty)
     hostNames = exposure == .loadBalancer ? places.hostNames(replicas, in: objects) : []
@@ -186,6 +188,20 @@ struct GatewayOperator: Sendable {
       out.problem = problems.joined(separator: "; ")
     }
     return out
+  }
+
+  /// Whether a gateway still runs an earlier plan. A stopped one carries no packets, so it does not count.
+  mutating func isLagging(_ objects: ClusterObjects) -> Bool {
+    let pods = Set(places.pods.values.map(\.name))
+    for replica in replicas where digests[replica] == nil {
+      digests[replica] = plans.digest(gateway, replica, objects[workloads.id(.secrets, replica)])
+    }
+    return reports.all.contains { report in
+      guard pods.contains(report.pod), !report.isSilent, let running = report.plan,
+        let wanted = Int(report.gateway).flatMap({ digests[$0] })
+      else { return false }
+      return running != wanted
+    }
   }
 
   /// For people, as Events.

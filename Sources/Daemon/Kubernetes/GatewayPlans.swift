@@ -114,6 +114,18 @@ struct GatewayPlans: Sendable {
     return out
   }
 
+  /// Returns the digest of the plan that a gateway should run, with the keys and certificates of its Secret.
+  mutating func digest(_ gateway: Slices.GatewayState, _ replica: Int, _ secret: KubernetesObject?)
+    -> String?
+  {
+    guard var file = stored(replica, secret) else { return nil }
+    let leaves = file.plan.slices.map {
+      (Place(slice: $0.slice, replica: file.replica), $0.identity)
+    }
+    file.plan = tunnels(gateway, replica, Dictionary(leaves) { $1 })
+    return (try? file.json()).map(GatewayPlanFile.digest)
+  }
+
   private func tunnels(
     _ gateway: Slices.GatewayState, _ replica: Int, _ leaves: [Place: TunnelIdentity]
   ) -> GatewayPlan {

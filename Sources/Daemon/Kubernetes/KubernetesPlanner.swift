@@ -69,6 +69,7 @@ actor KubernetesPlanner {
   private var nodes: NodeNetworkPlanner
   private var gateways: GatewayOperator
   private var start = StartGuard()
+  private var rollout = NodeRollout()
   private var events = EventRecorder()
   /// Of gateways, the last time.
   private var told: Set<EventRecorder.Statement> = []
@@ -198,12 +199,13 @@ actor KubernetesPlanner {
     var dataPath = nodes.plan(
       view, objects, changed: hadMissed ? nil : input.changed, isViewChanged: isViewChanged,
       services: services, allocators: &controller.allocators)
+    rollout.update(objects, isViewChanged: isViewChanged, isWritten: dataPath.isEmpty)
     // Only the leader makes keys and certificates.
     if input.role == .acts { dataPath += gateways.actions(view, objects, now: input.now) }
     actions += dataPath + imports
     // The objects of nodes and gateways serve all slices. No change waits for the imports of a flood.
     let unsettled =
-      dataPath.isEmpty
+      dataPath.isEmpty && rollout.lagging.isEmpty && !gateways.isLagging(objects)
       ? actions.compactMap { $0.isThrottled ? nil : services.namespaces[$0.id.key.namespace] }
       : view.slices(of: cluster).map(\.name)
     let allowed = start.allowed(actions, isConfirmed: input.picture.isConfirmed)

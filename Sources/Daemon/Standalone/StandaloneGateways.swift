@@ -156,6 +156,9 @@ final class StandaloneGateways: Sendable {
     }
   }
 
+  /// Whether a gateway process still runs an earlier plan.
+  var isLagging: Bool { members.contains(where: \.runner.isLagging) }
+
   func look() {
     for member in members { member.runner.look() }
   }

@@ -48,6 +48,8 @@ final class StandalonePlatform: Platform {
     /// The newest outcome that is not settled.
     var unsettled: StandalonePass.Outcome?
     var isSettling = false
+    /// The last settled outcome, until the gateways run its plan.
+    var unacknowledged: (version: UInt64, unready: Set<String>)?
     var isStopped = false
     /// When the last pass ended.
     var looked = Instant.zero
@@ -185,6 +187,16 @@ final class StandalonePlatform: Platform {
     }
     if isChanged || isUnsure { wake() }
     gateways.look()
+    reportInForce()
+  }
+
+  private func reportInForce() {
+    // In this order: a later outcome may have a later plan.
+    guard let settled = state.withLock({ $0.unacknowledged }), !gateways.isLagging else { return }
+    state.withLock {
+      if $0.unacknowledged.map({ $0 == settled }) == true { $0.unacknowledged = nil }
+    }
+    engine.enforced(settled.version, except: settled.unready)
   }
 
   private func keep(_ content: ServicesFile.Content) {
@@ -280,17 +292,23 @@ final class StandalonePlatform: Platform {
   private func settle() async {
     var isListingOld = false
     while let outcome = nextUnsettled() {
-      if await loadRules(outcome.rules) { isListingOld = true }
+      if await loadRules(outcome.rules) {
+        saveRules()
+        isListingOld = true
+      }
       reportFailures()
       dns.serve(outcome.decision.names)
       // Others learn of endpoints when this side is ready for them.
       if !outcome.decision.exportWrites.isEmpty {
         publish(outcome.decision.exportWrites + outcome.decision.gatewayWrites)
       }
-      let failing = Set(state.withLock { $0.failing.reported.keys })
-      engine.enforced(outcome.version, except: outcome.decision.unready.union(failing))
+      state.withLock {
+        $0.unacknowledged = (
+          outcome.version, outcome.decision.unready.union($0.failing.reported.keys)
+        )
+      }
+      reportInForce()
       guard isListingOld, state.withLock({ $0.unsettled == nil }) else { continue }
-      saveRules()
       let listing = await Self.listRules()
       state.withLock { $0.listing = listing }
       isListingOld = false

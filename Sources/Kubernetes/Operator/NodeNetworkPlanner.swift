@@ -180,7 +180,7 @@ public struct NodeNetworkPlanner: Sendable {
   }
 
   /// The server taints a node that does not answer.
-  private static func isAway(_ node: KubernetesObject) -> Bool {
+  static func isAway(_ node: KubernetesObject) -> Bool {
     (node.spec["taints"]?.array ?? []).contains {
       ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"].contains($0["key"]?.string)
     }

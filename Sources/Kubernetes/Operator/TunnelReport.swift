@@ -72,6 +72,8 @@ public struct SliceGatewayReport: Hashable, Sendable {
   public var isSilent: Bool
   /// The time of the report, in RFC 3339 format.
   public var reported: String
+  /// The digest of the plan that is in force; `nil` in release 0.1.0.
+  public var plan: String?
 
   /// Manager of the fields.
   public static let manager = "starling-gateway"
@@ -104,6 +106,7 @@ public struct SliceGatewayReport: Hashable, Sendable {
         .compactMap { TunnelReport($0) },
       failure: object.status["failure"]?.string ?? "",
       isSilent: object.status["silent"]?.bool ?? false, reported: reported)
+    plan = object.status["plan"]?.string
   }
 
   /// Clusters that a tunnel leads to.
@@ -113,7 +116,8 @@ public struct SliceGatewayReport: Hashable, Sendable {
 
   /// The values whose changes have to be reported at once.
   public var urgent: [String] {
-    [pod, failure, "\(isSilent)"] + tunnels.map { "\($0.remote)/\($0.replica)=\($0.state)" }
+    [pod, failure, plan ?? "", "\(isSilent)"]
+      + tunnels.map { "\($0.remote)/\($0.replica)=\($0.state)" }
   }
 
   /// Returns the report as the status of a SliceGateway.
@@ -135,6 +139,7 @@ public struct SliceGatewayReport: Hashable, Sendable {
     let out: [String: JSON?] = [
       "pod": .string(pod), "listen": .string(listen), "reported": .string(reported),
       "up": .string("\(up)/\(shown.count)"), "silent": .bool(isSilent),
+      "plan": plan.map { .string($0) },
       "failure": failure.isEmpty ? nil : .string(String(failure.prefix(1024))),
       "roundTrip": trips.max().map { .string(Self.time($0)) },
       "loss": loss.map { .string($0) },

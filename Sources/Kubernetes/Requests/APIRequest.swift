@@ -123,9 +123,12 @@ extension APIRequest {
       contentType: apply, body: object.json)
   }
 
-  public static func mergePatch(_ id: ObjectID, _ patch: JSON) -> APIRequest {
+  public static func mergePatch(_ id: ObjectID, _ patch: JSON, subresource: String = "")
+    -> APIRequest
+  {
     APIRequest(
-      .patch, path: APIPath.object(id), query: managed, contentType: mergePatch, body: patch)
+      .patch, path: APIPath.object(id, subresource: subresource), query: managed,
+      contentType: mergePatch, body: patch)
   }
 
   /// Deletes that very object, and not another that took its name since.

@@ -16,6 +16,7 @@ final class PlanKeeper {
   /// Until then each turn writes the status: `apply --wait` waits for the new tunnels.
   private var eagerUntil = Instant.zero
   private var plan = GatewayPlan()
+  private var digest = ""
   /// What the cluster exports, where the plan does not say it.
   private var services: [TunnelServiceConfig] = []
   /// By slice, why it is not served.
@@ -46,7 +47,8 @@ final class PlanKeeper {
     self.mark = mark
   }
 
-  func apply(_ file: GatewayPlanFile) {
+  func apply(_ file: GatewayPlanFile, digest: String) {
+    self.digest = digest
     if file.plan.peers != plan.peers { eagerUntil = SystemClock.now.instant + Self.eagerTime }
     plan = file.plan
     lookAtServices()
@@ -98,13 +100,13 @@ final class PlanKeeper {
 
   func reload() {
     do {
-      let file = try PlanReader.read(path)
+      let (file, digest) = try PlanReader.read(path)
       guard Who(file) == who else {
         throw GatewayError.refused(
           "\(path): the plan now has another gateway, port or key; restart this process")
       }
       complaint = ""
-      apply(file)
+      apply(file, digest: digest)
     } catch {
       // The current plan stays in force.
       if "\(error)" != complaint { StarlingGateway.complain("\(error)") }
@@ -113,7 +115,9 @@ final class PlanKeeper {
   }
 
   private func writeStatus() {
-    let text = GatewayStatusFile.json(gateway.status(), failures: failures)
+    var status = gateway.status()
+    status.plan = digest
+    let text = GatewayStatusFile.json(status, failures: failures)
     // Replaced whole: a reader sees all of one or of the other.
     try? Data(text).write(
       to: URL(fileURLWithPath: GatewayStatusFile.path(forPlan: path)), options: .atomic)

@@ -18,10 +18,10 @@ enum PlanReader {
       modified: found[.modificationDate] as? Date ?? .distantPast)
   }
 
-  static func read(_ path: String) throws -> GatewayPlanFile {
+  static func read(_ path: String) throws -> (file: GatewayPlanFile, digest: String) {
     let bytes = try bytes(path, limit: GatewayPlanFile.limit)
     do {
-      return try GatewayPlanFile(json: bytes)
+      return (try GatewayPlanFile(json: bytes), GatewayPlanFile.digest(of: bytes))
     } catch {
       throw GatewayError.refused("\(path): \(error)")
     }

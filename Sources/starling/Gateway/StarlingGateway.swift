@@ -38,14 +38,14 @@ struct StarlingGateway: ParsableCommand {
     do {
       if wait, !waitForPlan(signals) { return }
       let mark = PlanReader.mark(plan)
-      let file = try PlanReader.read(plan)
+      let (file, digest) = try PlanReader.read(plan)
       let gateway = try Gateway(
         GatewayConfiguration(
           cluster: file.cluster, replica: file.replica, listen: file.listen,
           staticKey: file.staticKey, workers: file.workers,
           onEvent: { Self.say(GatewayReport.line($0)) }))
       let keeper = PlanKeeper(path: plan, mark: mark, file: file, gateway: gateway)
-      keeper.apply(file)
+      keeper.apply(file, digest: digest)
       Self.say(GatewayReport.listening(gateway.status()))
       if let metrics { try serveMetrics(metrics, gateway) }
       serve(gateway, keeper, signals)

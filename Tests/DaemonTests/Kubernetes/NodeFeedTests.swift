@@ -81,6 +81,24 @@ import Testing
     }
   }
 
+  /// `test_nodes.py` sends packets to such an endpoint.
+  @Test func aNodeLeadsToAnEndpointOutsideOfTheCluster() async throws {
+    try await KubernetesLab.with(.fake, 1) { lab in
+      try await put(
+        .nodes, "node0",
+        ["status": ["addresses": [["type": "InternalIP", "address": "192.0.2.10"]]]], lab)
+      try await lab.service("db", pods: ["192.168.7.4"], in: 0)
+      try await lab.export("db", in: 0)
+      let fake = try #require(lab.clusters[0].fake)
+      #expect(
+        await eventually {
+          let slices = fake.edit { $0.store.all(.nodeNetworks).first?.spec["slices"] }
+          let endpoint = slices?.array?.first?["endpoints"]?.array?.first
+          return endpoint?["target"] == "192.168.7.4" && endpoint?["outside"] == true
+        })
+    }
+  }
+
   @Test func theAgentIsToldWhatTheClusterHas() async throws {
     let lab = try await KubernetesLab(1)
     let fake = try #require(lab.clusters[0].fake)
@@ -131,6 +149,14 @@ import Testing
       platform.state.withLock { $0.nodes } == [.applied: 1, nil: 1]
     }
     #expect(isCounted)
+    func isAcknowledged() -> Bool {
+      let node = fake.edit { $0.store.all(.nodeNetworks).first { $0.name == "node0" } }
+      return node?.status["observedGeneration"]?.integer == node?.generation
+    }
+    #expect(!isAcknowledged())
+    let bytes = Array(try #require(FileManager.default.contents(atPath: path)))
+    try say(NodeStatus(document: NodeStatus.digest(ofDocument: bytes)))
+    #expect(await eventually { isAcknowledged() })
     // It goes with its node, and no other client writes it again and again.
     let owner = fake.edit { api in
       api.store.all(.nodeNetworks).first?.metadata["ownerReferences"]?.array?.first

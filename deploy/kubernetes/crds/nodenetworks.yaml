@@ -88,6 +88,7 @@ spec:
             status:
               type: object
               properties:
+                observedGeneration: {description: The generation that is in force on the node., type: integer, format: int64, minimum: 0}
                 conditions:
                   description: Current conditions. Their reasons are stable across releases.
                   type: array

@@ -54,6 +54,7 @@ spec:
                 listen: {type: string, maxLength: 64}
                 reported: {description: "Time of the report; at least every 15 s.", type: string, format: date-time}
                 up: {description: "Established tunnels of all tunnels: 2/3", type: string, maxLength: 16}
+                plan: {description: SHA-256 of the plan that is in force., type: string, maxLength: 64}
                 silent: {description: The gateway process does not answer., type: boolean}
                 failure: {description: Why the slice is not served., type: string, maxLength: 1024}
                 roundTrip: {description: The longest round-trip time., type: string, maxLength: 32}
