@@ -30,19 +30,3 @@ enum EmbeddedManifests {
     }
   }
 }
-
-extension JSON {
-  /// A YAML document; manifests have no bytes in them.
-  init(_ value: Base.Value) {
-    switch value {
-    case .null: self = .null
-    case .bool(let truth): self = .bool(truth)
-    case .integer(let number): self = .integer(number)
-    case .string(let text): self = .string(text)
-    case .bytes(let bytes): self = .string(Base64.encode(bytes))
-    case .list(let items): self = .array(items.map { JSON($0) })
-    case .map(let fields):
-      self = .object(fields.map { Member($0.name, JSON($0.value)) })
-    }
-  }
-}

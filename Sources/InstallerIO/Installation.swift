@@ -209,7 +209,7 @@ public struct Installation: Sendable {
         cluster: site.cluster, addresses: request.addresses, dns: try adapter())
       for object in try manifests(site).objects + [options] {
         session.print(
-          "\(lines: "---\n# \(site.client.context)\n" + (YAMLText.text(object.object.json)))")
+          "\(lines: "---\n# \(site.client.context)\n" + object.object.json.yaml)")
       }
     }
     guard sites.isEmpty else { return }
@@ -217,7 +217,7 @@ public struct Installation: Sendable {
       request.images.names(defaultRegistry: Manifests.registry)
     )
     .objects {
-      session.print("\(lines: "---\n" + (YAMLText.text(object.object.json)))")
+      session.print("\(lines: "---\n" + object.object.json.yaml)")
     }
   }
 

@@ -92,7 +92,7 @@ public struct AdminContext: Hashable, Sendable {
       ("peer", peer), ("ca", ca.map(relative)),
     ]
     return entries.compactMap { name, value in
-      value.map { "\(name): \(OutputTree.quoted($0))\n" }
+      value.map { "\(name): \(JSON.yamlScalar($0))\n" }
     }.joined()
   }
 

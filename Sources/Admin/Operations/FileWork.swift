@@ -46,7 +46,7 @@ extension AdminSession {
 
   private func describe(_ changeset: Changeset, _ genesis: Genesis?) -> TerminalText {
     let shown = APIChangeset(changeset, state: .pending, bytes: changeset.body.count)
-    let content = OutputTree(SignedContent.document(changeset)).yaml
+    let content = JSON(SignedContent.document(changeset)).yaml
     var lines: [TerminalText] = [
       errors(.strong, "changeset \(changeset.id.hex)"),
       "  made      \(shown.at) by \(changeset.author.hex)",

@@ -185,28 +185,6 @@ extension AdminSession {
   }
 }
 
-/// JSON as YAML, for people.
-package enum YAMLText {
-  package static func text(_ json: JSON) -> String {
-    OutputTree(json).yaml
-  }
-}
-
-extension OutputTree {
-  init(_ json: JSON) {
-    switch json {
-    case .null: self = .null
-    case .bool(let truth): self = .bool(truth)
-    case .integer(let number): self = .number(String(number))
-    case .number(let number): self = .number("\(number)")
-    case .string(let text): self = .string(text)
-    case .array(let items): self = .list(items.map { OutputTree($0) })
-    case .object(let members):
-      self = .map(members.map { Field(name: $0.name, value: OutputTree($0.value)) })
-    }
-  }
-}
-
 // MARK: - The end of a membership
 
 extension AdminSession {

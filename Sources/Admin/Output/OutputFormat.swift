@@ -19,7 +19,7 @@ public enum OutputFormat: String, CaseIterable, Hashable, Sendable {
       guard self == .yaml else {
         return String(decoding: data, as: UTF8.self).printableLines + "\n"
       }
-      return try JSONDecoder().decode(OutputTree.self, from: data).yaml
+      return try JSON(parsing: data, limits: JSONLimits(bytes: .max, values: .max)).yaml
     } catch {
       throw AdminError(.failed, "cannot write the answer as \(rawValue): \(error)")
     }

@@ -112,7 +112,7 @@ public enum Reports {
       })
     out.lines("Conflicts", slice.conflicts.map { style(.bad, $0) })
     out.lines(
-      "Spec", OutputTree(slice.spec).yaml.split(separator: "\n").map { "\($0)" })
+      "Spec", JSON(slice.spec).yaml.split(separator: "\n").map { "\($0)" })
     return out.text(style: style)
   }
 

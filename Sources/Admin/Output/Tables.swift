@@ -245,7 +245,7 @@ enum PlanWords {
   static let width = 80
 
   static func show(_ value: Value) -> String {
-    let text = OutputTree(value).flow
+    let text = JSON(value).flowYAML
     return text.count <= width ? text : text.prefix(width - 1) + "…"
   }
 }

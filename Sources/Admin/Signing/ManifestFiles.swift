@@ -77,6 +77,6 @@ public struct ManifestFile: Sendable {
   /// Writes a manifest as `get -o yaml` and `edit` show it.
   public static func text(_ manifest: SliceManifest, base: String?) -> String {
     (base.map { "\(baseMark)\($0)\n" } ?? "")
-      + OutputTree(manifest.document(withDefaults: false)).yaml
+      + JSON(manifest.document(withDefaults: false)).yaml
   }
 }

@@ -29,7 +29,7 @@ public enum SignedChangesetFile {
     var lines = comments.map { "# \($0.printable())" }
     lines += [
       "apiVersion: \(Manifest.apiVersion)", "kind: \(kind)", "metadata:",
-      "  name: \(OutputTree.quoted("\(name)-\(changeset.id.short)"))", "spec:",
+      "  name: \(JSON.yamlScalar("\(name)-\(changeset.id.short)"))", "spec:",
       "  changeset: \(encoded)",
     ]
     return lines.joined(separator: "\n") + "\n"

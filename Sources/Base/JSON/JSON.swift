@@ -128,3 +128,18 @@ extension JSON: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral,
     self = .object(Dictionary(elements, uniquingKeysWith: { $1 }).mapValues { Optional($0) })
   }
 }
+
+extension JSON {
+  /// Converts a register's value. Bytes become `{"$bytes": HEX}`, as in the API.
+  public init(_ value: Base.Value) {
+    switch value {
+    case .null: self = .null
+    case .bool(let truth): self = .bool(truth)
+    case .integer(let number): self = .integer(number)
+    case .string(let text): self = .string(text)
+    case .bytes(let bytes): self = ["$bytes": .string(bytes.hex)]
+    case .list(let items): self = .array(items.map { JSON($0) })
+    case .map(let fields): self = .object(fields.map { Member($0.name, JSON($0.value)) })
+    }
+  }
+}

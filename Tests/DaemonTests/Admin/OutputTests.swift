@@ -70,8 +70,8 @@ import Testing
   }
 }
 
-@Suite struct OutputTreeTests {
-  private func yaml(_ value: Value) -> String { OutputTree(value).yaml }
+@Suite struct YAMLOutputTests {
+  private func yaml(_ value: Value) -> String { JSON(value).yaml }
 
   @Test func writesBlocks() {
     let value: Value = [
@@ -173,7 +173,7 @@ import Testing
         Write(path: "slice/c", value: nil, counter: 1, context: VersionVector()),
       ]
     }
-    #expect(OutputTree(content).yaml.contains(long))
+    #expect(JSON(content).yaml.contains(long))
     #expect(content["deletes"] == ["slice/c"])
   }
 }
