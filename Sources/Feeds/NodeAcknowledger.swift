@@ -8,7 +8,8 @@ actor NodeAcknowledger {
   private let node: ObjectID
   private let document: String
   private let transport: APITransport
-  private var pending: (generation: Int64, digest: String)?
+  /// Oldest first. While Pods come and go, the agent is always a little behind.
+  private var pending: [(generation: Int64, digest: String)] = []
 
   private static let interval: Duration = .milliseconds(100)
   /// After a write: all feeds of the cluster receive it.
@@ -22,19 +23,23 @@ actor NodeAcknowledger {
 
   /// - Parameter bytes: the document that follows from the objects.
   func expect(_ bytes: [UInt8], from objects: ClusterObjects) {
-    pending = objects[node].flatMap {
-      $0.status["observedGeneration"]?.integer == $0.generation
-        ? nil : ($0.generation, NodeStatus.digest(ofDocument: bytes))
+    guard let network = objects[node] else { return pending = [] }
+    let known = network.status["observedGeneration"]?.integer ?? 0
+    pending.append((network.generation, NodeStatus.digest(ofDocument: bytes)))
+    pending = pending.suffix(64).filter {
+      known < $0.generation && $0.generation <= network.generation
     }
   }
 
   func run() async {
     while !Task.isCancelled {
       try? await Task.sleep(for: Self.interval)
-      guard let pending, NodeStatus.read(forDocument: document)?.document == pending.digest else {
+      guard !pending.isEmpty, let digest = NodeStatus.read(forDocument: document)?.document,
+        let applied = pending.last(where: { $0.digest == digest })
+      else {
         continue
       }
-      let isWritten = await write(.integer(pending.generation))
+      let isWritten = await write(.integer(applied.generation))
       try? await Task.sleep(for: isWritten ? Self.pause : NodeFeed.retry)
     }
   }

@@ -12,8 +12,9 @@ package final class PlannedGateway: GatewayRunner {
   private let state: Mutex<State>
 
   private struct State {
-    /// The digest of the plan file.
-    var written = ""
+    /// The digests of the last plan files with the present slices and tunnels; they differ in the services to count.
+    var written: [String] = []
+    var plan = GatewayPlan()
     /// What the file of an earlier process has and the first plan lacks.
     var inherited: GatewayPlan?
     var status: GatewayStatus?
@@ -41,7 +42,9 @@ package final class PlannedGateway: GatewayRunner {
 
   package var latestStatus: GatewayStatus? { state.withLock { $0.status } }
   package var problem: String? { state.withLock { $0.problem } }
-  package var isLagging: Bool { state.withLock { $0.status?.plan ?? $0.written != $0.written } }
+  package var isLagging: Bool {
+    state.withLock { $0.status?.plan.map($0.written.contains) == false }
+  }
 
   package func apply(_ plan: GatewayPlan, isComplete: Bool) -> [String: String] {
     var plan = plan
@@ -60,9 +63,14 @@ package final class PlannedGateway: GatewayRunner {
     do {
       let json = try file.json()
       let digest = GatewayPlanFile.digest(of: json)
-      guard state.withLock({ $0.written != digest }) else { return state.withLock { $0.failures } }
+      guard state.withLock({ $0.written.last != digest }) else {
+        return state.withLock { $0.failures }
+      }
       try PrivateFile.write(json, to: path)
-      state.withLock { $0.written = digest }
+      plan.services = []
+      state.withLock {
+        ($0.written, $0.plan) = ($0.written.suffix($0.plan == plan ? 64 : 0) + [digest], plan)
+      }
     } catch {
       let reason = (error as? FileError)?.reason ?? "\(error)"
       let text = "cannot write the gateway's plan \(path): \(reason)"
