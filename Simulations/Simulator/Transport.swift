@@ -51,6 +51,7 @@ extension PeerMessage {
     case .introduce(let changesets): changesets.reduce(8) { $0 + $1.encodedSize + 4 }
     case .refused(let reason): 8 + reason.utf8.count
     case .join: 140
+    case .query(_, let body), .queryReply(_, let body): 18 + body.count
     case .joinRefused(_, let reason): 44 + reason.utf8.count
     }
   }

@@ -1,4 +1,4 @@
-internal import Base
+public import Base
 internal import Replication
 
 /// Knows by which accepted changes this cluster acts already.
@@ -63,8 +63,8 @@ extension Peer {
     return parts.count > 1 && parts[0] == "slice" ? String(parts[1]) : nil
   }
 
-  /// This cluster acts by it.
-  var isInForce: (Digest) -> Bool {
+  /// Whether this cluster acts by a changeset.
+  public var isInForce: (Digest) -> Bool {
     { [enforcement, isApplied] id in isApplied(id) && enforcement.isInForce(id) }
   }
 

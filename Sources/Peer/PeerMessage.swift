@@ -23,6 +23,13 @@ public enum PeerMessage: Sendable {
   /// The sponsor's answer to a relayed request that it refuses; the sentence says why.
   case joinRefused(token: Digest, reason: String)
 
+  /// A question for diagnosis, and its answer. The daemon handles them; the core does not.
+  case query(id: UInt64, [UInt8])
+  case queryReply(id: UInt64, [UInt8])
+
+  /// The size limit of a query's or a reply's body, in bytes.
+  public static let queryLimit = 256 << 10
+
   /// Changesets in an introduction: chains of grants are short.
   public static let introductionLimit = 64
 }

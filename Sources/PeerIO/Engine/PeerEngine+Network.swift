@@ -36,6 +36,7 @@ extension PeerEngine {
       let messages = try EnvelopeCodec.decode(bytes, crypto: .sodium)
       bound.value.silence.datagram(from: sender, now: SystemClock.now.instant)
       for case .streamPing in messages { wasAskedToConnect(by: sender) }
+      receiveQueries(messages, from: sender, isDatagram: true)
       deliver(messages, in: bytes, from: sender)
     } catch {
       metrics.malformed("datagram")
@@ -196,6 +197,7 @@ extension PeerEngine {
     _ messages: [PeerMessage], from node: NodeID, reply: StreamID? = nil
   ) {
     bound.value.silence.frame(from: node, now: SystemClock.now.instant)
+    receiveQueries(messages, from: node, isDatagram: false)
     handle(.received(from: node, messages), reply: reply)
   }
 
@@ -203,6 +205,10 @@ extension PeerEngine {
 
   package func send(_ messages: [PeerMessage], to node: NodeID) {
     sendOnStreamIfSilent(messages, to: node)
+    sendDatagram(messages, to: node)
+  }
+
+  func sendDatagram(_ messages: [PeerMessage], to node: NodeID) {
     let places = endpoints(of: node)
     var out: [OutgoingDatagram] = []
     bound.value.sessions.seal(

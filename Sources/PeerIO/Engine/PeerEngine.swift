@@ -72,6 +72,8 @@ package final class PeerEngine: Sendable {
     var reports = SharedPace<ReportedSender>(perSecond: 0.2, burst: .seconds(150))
     var nextIntroduction = Instant.zero
     var silence = DatagramSilence()
+    var queries = Queries()
+    var changes = RecentChanges()
     var reachability = Reachability()
     /// Where this peer itself listens, as read at most 10 s ago.
     var own: Set<IPEndpoint> = []
@@ -298,6 +300,10 @@ package final class PeerEngine: Sendable {
       for case .introduce in messages { sendIntroduction(on: stream, to: node) }
     }
     for effect in effects { perform(effect) }
+    switch input {
+    case .enforced, .stored: followChanges()
+    default: break
+    }
     scheduleWake()
   }
 
@@ -310,7 +316,9 @@ package final class PeerEngine: Sendable {
       transports.withLock { $0 }?.streams.contact(address, joining: true)
     case .answer(let stream, let message):
       transports.withLock { $0 }?.streams.send(EnvelopeCodec.encode([message]), on: stream)
-    case .store(let changesets): makeDurable(changesets)
+    case .store(let changesets):
+      noteArrival(of: changesets)
+      makeDurable(changesets)
     case .forget(let ids): forget(ids)
     case .peersChanged: peersChanged()
     case .registersChanged(let names):
@@ -341,6 +349,7 @@ package final class PeerEngine: Sendable {
       return trust[nodeID] != nil
     }
     bound.value.silence.retain { next[$0] != nil }
+    bound.value.queries.budgets = bound.value.queries.budgets.filter { next[$0.key] != nil }
     bound.value.sessions.setPeers(
       next.sorted { $0.key < $1.key }.map { ($0.key, $0.value.key) },
       now: SystemClock.now.instant)

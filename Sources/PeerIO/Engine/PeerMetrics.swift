@@ -82,6 +82,12 @@ package final class PeerMetrics: Sendable {
     ).increment()
   }
 
+  func refusedQuery() {
+    registry.counter(
+      "starling_gossip_refused_queries_total", help: "Queries of other peers above their rate."
+    ).increment()
+  }
+
   func suppressedReport() {
     registry.counter(
       "starling_log_suppressed_total",

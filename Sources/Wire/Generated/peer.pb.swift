@@ -323,6 +323,23 @@ nonisolated struct ProtoPeerMessage: Sendable {
     set {kind = .inForce(newValue)}
   }
 
+  /// Diagnosis.
+  var query: ProtoQuery {
+    get {
+      if case .query(let v)? = kind {return v}
+      return ProtoQuery()
+    }
+    set {kind = .query(newValue)}
+  }
+
+  var queryReply: ProtoQuery {
+    get {
+      if case .queryReply(let v)? = kind {return v}
+      return ProtoQuery()
+    }
+    set {kind = .queryReply(newValue)}
+  }
+
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
   nonisolated enum OneOf_Kind: Equatable, Sendable {
@@ -361,12 +378,29 @@ nonisolated struct ProtoPeerMessage: Sendable {
     case refused(String)
     case join(ProtoJoinRequest)
     case joinRefused(ProtoJoinRefusal)
-
     /// Whether a change is in force.
     case trackInForce(Data)
     case inForce(Data)
+    /// Diagnosis.
+    case query(ProtoQuery)
+    case queryReply(ProtoQuery)
 
   }
+
+  init() {}
+}
+
+/// A question to another peer, or its answer. As a datagram it has no body, and tests the path.
+nonisolated struct ProtoQuery: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var id: UInt64 = 0
+
+  var body: Data = Data()
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
 
   init() {}
 }
@@ -956,7 +990,7 @@ nonisolated extension ProtoEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension ProtoPeerMessage: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = _protobuf_package + ".PeerMessage"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}ping\0\u{1}ack\0\u{3}probe_request\0\u{3}relayed_ack\0\u{1}nack\0\u{1}evidence\0\u{3}sync_request\0\u{3}sync_summary\0\u{3}sync_want\0\u{3}sync_records\0\u{3}sync_redirect\0\u{1}push\0\u{1}announce\0\u{1}graft\0\u{1}prune\0\u{1}track\0\u{1}applied\0\u{1}digests\0\u{3}symbols_request\0\u{1}symbols\0\u{3}ranges_request\0\u{1}ranges\0\u{1}have\0\u{1}want\0\u{1}delivery\0\u{1}redirect\0\u{3}stream_ping\0\u{3}stream_pong\0\u{1}introduce\0\u{1}refused\0\u{1}join\0\u{3}join_refused\0\u{3}track_in_force\0\u{3}in_force\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}ping\0\u{1}ack\0\u{3}probe_request\0\u{3}relayed_ack\0\u{1}nack\0\u{1}evidence\0\u{3}sync_request\0\u{3}sync_summary\0\u{3}sync_want\0\u{3}sync_records\0\u{3}sync_redirect\0\u{1}push\0\u{1}announce\0\u{1}graft\0\u{1}prune\0\u{1}track\0\u{1}applied\0\u{1}digests\0\u{3}symbols_request\0\u{1}symbols\0\u{3}ranges_request\0\u{1}ranges\0\u{1}have\0\u{1}want\0\u{1}delivery\0\u{1}redirect\0\u{3}stream_ping\0\u{3}stream_pong\0\u{1}introduce\0\u{1}refused\0\u{1}join\0\u{3}join_refused\0\u{3}track_in_force\0\u{3}in_force\0\u{1}query\0\u{3}query_reply\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1341,6 +1375,32 @@ nonisolated extension ProtoPeerMessage: SwiftProtobuf.Message, SwiftProtobuf._Me
           self.kind = .inForce(v)
         }
       }()
+      case 35: try {
+        var v: ProtoQuery?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .query(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .query(v)
+        }
+      }()
+      case 36: try {
+        var v: ProtoQuery?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .queryReply(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .queryReply(v)
+        }
+      }()
       default: break
       }
     }
@@ -1488,6 +1548,14 @@ nonisolated extension ProtoPeerMessage: SwiftProtobuf.Message, SwiftProtobuf._Me
       guard case .inForce(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularBytesField(value: v, fieldNumber: 34)
     }()
+    case .query?: try {
+      guard case .query(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 35)
+    }()
+    case .queryReply?: try {
+      guard case .queryReply(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 36)
+    }()
     case nil: break
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -1495,6 +1563,41 @@ nonisolated extension ProtoPeerMessage: SwiftProtobuf.Message, SwiftProtobuf._Me
 
   static func ==(lhs: ProtoPeerMessage, rhs: ProtoPeerMessage) -> Bool {
     if lhs.kind != rhs.kind {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension ProtoQuery: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".Query"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}body\0")
+
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularFixed64Field(value: &self.id) }()
+      case 2: try { try decoder.decodeSingularBytesField(value: &self.body) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.id != 0 {
+      try visitor.visitSingularFixed64Field(value: self.id, fieldNumber: 1)
+    }
+    if !self.body.isEmpty {
+      try visitor.visitSingularBytesField(value: self.body, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: ProtoQuery, rhs: ProtoQuery) -> Bool {
+    if lhs.id != rhs.id {return false}
+    if lhs.body != rhs.body {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -45,10 +45,17 @@ public enum EnvelopeCodec {
     case .joinRefused(let refusal):
       return .joinRefused(
         token: try bytes32(refusal.token, "token"), reason: String(refusal.reason.prefix(512)))
+    case .query(let query): return .query(id: query.id, try body(query))
+    case .queryReply(let reply): return .queryReply(id: reply.id, try body(reply))
     case .some(let kind):
       if let message = try membership(kind) { return .membership(message) }
       return try sync(kind, crypto: crypto).map(PeerMessage.sync)
     }
+  }
+
+  private static func body(_ query: ProtoQuery) throws(WireError) -> [UInt8] {
+    guard query.body.count <= PeerMessage.queryLimit else { throw .overLimit("query") }
+    return Array(query.body)
   }
 
   private static func proto(_ message: PeerMessage) -> ProtoPeerMessage {
@@ -64,6 +71,12 @@ public enum EnvelopeCodec {
     case .joinRefused(let token, let reason):
       out.joinRefused.token = Data(token.bytes)
       out.joinRefused.reason = reason
+    case .query(let id, let body):
+      out.query.id = id
+      out.query.body = Data(body)
+    case .queryReply(let id, let body):
+      out.queryReply.id = id
+      out.queryReply.body = Data(body)
     }
     return out
   }

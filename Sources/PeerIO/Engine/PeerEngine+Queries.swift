@@ -1,0 +1,93 @@
+package import Base
+internal import Host
+internal import Identity
+internal import Membership
+internal import NIOCore
+internal import Peer
+
+/// Questions between peers, for diagnosis. They change no state, and no peer forwards them.
+extension PeerEngine {
+  /// Returns the answer for a peer of a cluster; `nil` for a question that it does not know.
+  package typealias QueryHandler =
+    @Sendable (_ cluster: String, _ question: [UInt8]) async -> [UInt8]?
+
+  struct Queries {
+    var handler: QueryHandler?
+    var pending: [UInt64: (node: NodeID, reply: EventLoopPromise<[UInt8]?>)] = [:]
+    var budgets: [NodeID: TokenBucket] = [:]
+
+    static let limit = TokenBucket.Limit(20, burst: 60)
+    static let questionBytes = 64
+  }
+
+  package func answerQueries(_ handler: @escaping QueryHandler) {
+    loop.execute { self.bound.value.queries.handler = handler }
+  }
+
+  /// Asks over a stream; `nil` if no answer comes in time.
+  package func query(_ node: NodeID, _ question: [UInt8], timeout: Duration) async -> [UInt8]? {
+    await reply(of: node, timeout: timeout, every: .milliseconds(1500)) {
+      self.sendFrame([.query(id: $0, question)], to: node)
+    }
+  }
+
+  /// Whether a datagram reaches a peer and its answer comes back.
+  package func echoes(_ node: NodeID, timeout: Duration) async -> Bool {
+    await reply(of: node, timeout: timeout, every: .milliseconds(300)) {
+      self.sendDatagram([.query(id: $0, [])], to: node)
+    } != nil
+  }
+
+  /// The addresses at which this peer tries to reach another.
+  package func resolvedEndpoints(of node: NodeID) async -> [IPEndpoint] {
+    (try? await loop.submit { self.endpoints(of: node) }.get()) ?? []
+  }
+
+  /// Repeats the question: frames are lost too, while no connection exists.
+  private func reply(
+    of node: NodeID, timeout: Duration, every interval: TimeAmount,
+    _ send: @escaping @Sendable (UInt64) -> Void
+  ) async -> [UInt8]? {
+    let (id, promise) = (Sodium.randomSeed(), loop.makePromise(of: [UInt8]?.self))
+    loop.execute {
+      self.bound.value.queries.pending[id] = (node, promise)
+      let sending = self.loop.scheduleRepeatedTask(initialDelay: .zero, delay: interval) { _ in
+        send(id)
+      }
+      let end = self.loop.scheduleTask(in: TimeAmount(timeout)) { promise.succeed(nil) }
+      promise.futureResult.whenComplete { _ in
+        self.bound.value.queries.pending[id] = nil
+        sending.cancel()
+        end.cancel()
+      }
+    }
+    return try? await promise.futureResult.get()
+  }
+
+  func receiveQueries(_ messages: [PeerMessage], from node: NodeID, isDatagram: Bool) {
+    for message in messages {
+      switch message {
+      case .query(let id, let question): answer(id, question, of: node, isDatagram: isDatagram)
+      case .queryReply(let id, let body):
+        if let pending = bound.value.queries.pending[id], pending.node == node {
+          pending.reply.succeed(body)
+        }
+      default: break
+      }
+    }
+  }
+
+  private func answer(_ id: UInt64, _ question: [UInt8], of node: NodeID, isDatagram: Bool) {
+    guard let cluster = bound.value.peer.admitted[node]?.cluster,
+      question.count <= Queries.questionBytes,
+      bound.value.queries.budgets[node, default: TokenBucket()].take(
+        of: Queries.limit, now: SystemClock.instant)
+    else { return metrics.refusedQuery() }
+    guard !isDatagram else { return sendDatagram([.queryReply(id: id, [])], to: node) }
+    Task { [handler = bound.value.queries.handler] in
+      guard let body = await handler?(cluster, question), body.count <= PeerMessage.queryLimit
+      else { return }
+      loop.execute { self.sendFrame([.queryReply(id: id, body)], to: node) }
+    }
+  }
+}
