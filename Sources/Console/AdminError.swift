@@ -14,6 +14,8 @@ public enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
   case moved = 5
   /// `diff`: there are differences.
   case differs = 6
+  /// `doctor`, `explain` and `verify`: nothing failed, but something needs a look or was not tested.
+  case warnings = 7
 
   public var summary: String {
     switch self {
@@ -24,6 +26,7 @@ public enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
     case .timedOut: "sent, but not confirmed in all clusters in time"
     case .moved: "--if-unchanged: another admin changed it meanwhile"
     case .differs: "diff: differences found"
+    case .warnings: "doctor, explain, verify: no errors, but warnings or untested steps"
     }
   }
 }

@@ -22,6 +22,12 @@ public struct Terminal: Hashable, Sendable {
     return Int(size.ws_col)
   }
 
+  /// Whether standard output still has a reader.
+  public static var isOutputRead: Bool {
+    var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
+    return poll(&output, 1, 0) <= 0
+  }
+
   /// Waits for a reader that is slow. Output for a closed reader is dropped.
   public static func write(_ text: TerminalText, to stream: Stream) {
     let bytes = Array(text.description.utf8)

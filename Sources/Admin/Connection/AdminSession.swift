@@ -48,6 +48,8 @@ public final class AdminSession: Sendable {
   public let output: TextStyle
   public let errors: TextStyle
   private let key = Mutex<SigningKey?>(nil)
+  /// The output of the current round of `watch`.
+  let captured = Mutex<TerminalText?>(nil)
 
   public init(_ options: Options, environment: [String: String]) throws(AdminError) {
     self.options = options

@@ -1,7 +1,7 @@
 internal import Base
 package import Console
 package import Kubernetes
-internal import KubernetesIO
+package import KubernetesIO
 
 /// Finds the peer of a Kubernetes cluster, and leads there through its API server.
 ///
@@ -31,7 +31,9 @@ package enum KubernetesPeer {
   }
 
   /// The peer's Pod; one that is ready, where there are several.
-  static func pod(_ transport: APITransport, _ address: PeerAddress) async throws -> ObjectKey {
+  package static func pod(_ transport: APITransport, _ address: PeerAddress) async throws
+    -> ObjectKey
+  {
     var pods = try await list(transport, namespace: namespace, address)
     // Helm installs where its user wants it.
     if pods.isEmpty { pods = try await list(transport, namespace: "", address) }

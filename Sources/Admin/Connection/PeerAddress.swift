@@ -72,7 +72,7 @@ public enum PeerAddress: Hashable, Sendable, CustomStringConvertible {
   }
 
   /// Whether the peer is reached over TLS, and not by a socket of its own machine.
-  var isRemote: Bool {
+  package var isRemote: Bool {
     if case .unix = self { false } else { true }
   }
 
@@ -97,7 +97,7 @@ public enum PeerAddress: Hashable, Sendable, CustomStringConvertible {
   }
 
   /// Everything but the unreserved characters of RFC 3986.
-  static func percentEncoded(_ text: String) -> String {
+  package static func percentEncoded(_ text: String) -> String {
     var out = ""
     for byte in text.utf8 {
       switch byte {

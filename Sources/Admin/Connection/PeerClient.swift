@@ -107,6 +107,11 @@ public struct PeerClient: Sendable {
     try decode(try await body(of: try await send(.GET, target)), type)
   }
 
+  /// Returns the body of an answer as it came.
+  public func bytes(_ target: String) async throws -> [UInt8] {
+    Array(try await body(of: try await send(.GET, target)).readableBytesView)
+  }
+
   public func post<T: Decodable & Sendable>(
     _ target: String, _ body: [UInt8], mediaType: String, as type: T.Type = T.self
   ) async throws -> T {

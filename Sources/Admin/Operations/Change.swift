@@ -4,6 +4,7 @@ public import Console
 internal import Identity
 public import Replication
 internal import Slices
+internal import Synchronization
 
 /// How a command that changes slices goes about it.
 public struct ChangeRequest: Hashable, Sendable {
@@ -64,7 +65,8 @@ extension AdminSession {
       }
       let asked = try confirm(
         "Sign and send this?", isConfirmed: request.isConfirmed,
-        isOptional: !request.needsConfirmation)
+        isOptional: !request.needsConfirmation
+          && !(request.destination == .peer && shown.endsTraffic))
       let key = try signingKey()
       if asked || request.ifUnchanged {
         state = try await signingState(client)
@@ -196,14 +198,19 @@ extension AdminSession {
   }
 
   public func print(_ text: TerminalText) {
-    Terminal.write(text, to: .output)
+    let isCaptured = captured.withLock { captured in
+      captured? += text
+      return captured != nil
+    }
+    if !isCaptured { Terminal.write(text, to: .output) }
   }
 
   /// A list or an object in the format that was asked for.
   public func print(
     _ value: some Encodable, _ format: OutputFormat, table: () -> Table
   ) throws(AdminError) {
-    try print(value, format) { table().text(wide: format == .wide, style: output) }
+    let width = format == .table && Terminal.isTerminal(.output) ? Terminal.columns : nil
+    try print(value, format) { table().text(wide: format == .wide, style: output, width: width) }
   }
 
   public func print(

@@ -18,7 +18,7 @@ extension AdminSession {
         return
       }
       if !request.format.isStructured { print(plan.text(style: output)) }
-      try confirm("Sign and send this?", isConfirmed: request.isConfirmed, isOptional: true)
+      try confirm("Sign and send this?", isConfirmed: request.isConfirmed, isOptional: !isDrained)
       let key = try signingKey()
       let choice = try state.choice(
         for: key.publicKey, needs: [.hold(.admit)], under: request.under, now: now)

@@ -11,7 +11,7 @@ public struct Listing: Sendable {
 
     /// `slice` and `slices` alike.
     public init?(loosely text: String) {
-      let text = text.lowercased()
+      let text = text == "svc" ? "services" : text.lowercased()
       guard let kind = Kind(rawValue: text) ?? Kind(rawValue: text + "s") else { return nil }
       self = kind
     }
@@ -20,8 +20,13 @@ public struct Listing: Sendable {
   let session: AdminSession
   let client: PeerClient
   let format: OutputFormat
+  /// Of the services to show; `nil`: all.
+  let namespace: String?
 
-  public init(session: AdminSession, client: PeerClient, format: OutputFormat) {
+  public init(
+    session: AdminSession, client: PeerClient, format: OutputFormat, namespace: String? = nil
+  ) {
+    self.namespace = namespace
     self.session = session
     self.client = client
     self.format = format
@@ -34,26 +39,35 @@ public struct Listing: Sendable {
     case .slices: try await slices(name)
     case .clusters:
       let rows = try filter(try await clusters(), name, kind) { $0.name }
-      try session.print(rows, format, table: { ClusterRow.table(rows) })
+      try show(rows, ClusterRow.table(rows)) { "cluster/\($0.name)" }
     case .members:
       let all = try await client.get("/v1/members", as: [APIMember].self)
       let members = try filter(all, name, kind) { $0.cluster }
-      try session.print(members, format, table: { Tables.members(members, now: now) })
+      try show(members, Tables.members(members, now: now)) { "member/\($0.cluster)" }
     case .services:
       let services = try filter(try await services(), name, kind) { "\($0.namespace)/\($0.name)" }
-      try session.print(services, format, table: { Tables.services(services) })
+      try show(services, Tables.services(services)) { "service/\($0.namespace)/\($0.name)" }
     case .tunnels:
       let tunnels = try filter(try await tunnels(), name, kind) { "\($0.slice)/\($0.cluster)" }
-      try session.print(tunnels, format, table: { Tables.tunnels(tunnels) })
+      try show(tunnels, Tables.tunnels(tunnels)) { "tunnel/\($0.slice)/\($0.cluster)" }
     case .grants:
       let answer = try await client.get("/v1/grants", as: APIGrants.self)
       let grants = try name.map { try GrantLookup.find($0, in: answer.grants) } ?? answer.grants
-      try session.print(grants, format, table: { Tables.grants(grants, now: now) })
+      try show(grants, Tables.grants(grants, now: now, names: KeyNames(answer.grants))) {
+        "grant/\($0.id.short)"
+      }
     case .registers: try await registers(name ?? prefix)
     case .conflicts:
       let conflicts = try await client.get("/v1/conflicts", as: [APIConflict].self)
-      try session.print(conflicts, format, table: { Tables.conflicts(conflicts) })
+      try show(conflicts, Tables.conflicts(conflicts)) { "conflict/\($0.subject)" }
     }
+  }
+
+  private func show<T: Encodable>(
+    _ all: [T], _ table: @autoclosure () -> Table, name: (T) -> String
+  ) throws {
+    guard format == .name else { return try session.print(all, format, table: table) }
+    session.print(Set(all.map(name)).sorted().map { "\($0)\n" }.joined())
   }
 
   private func filter<T>(
@@ -69,28 +83,30 @@ public struct Listing: Sendable {
   }
 
   private func slices(_ name: String?) async throws {
-    guard let name, format.isStructured else {
-      let all = try await client.get("/v1/slices", as: [APISlice].self)
+    let all = try await client.get("/v1/slices", as: [APISlice].self)
+    guard format == .yaml || (name != nil && format.isStructured) else {
       let slices = try filter(all, name, .slices) { $0.name }
-      try session.print(slices, format, table: { Tables.slices(slices, now: now) })
-      return
+      let names = format == .wide ? try await KeyNames(client) : KeyNames()
+      return try show(slices, Tables.slices(slices, now: now, names: names)) { "slice/\($0.name)" }
     }
-    // One slice for a program is what can be applied again.
-    let snapshot = RegisterSnapshot(
-      try await client.get("/v1/registers", as: APIRegisters.self))
-    let manifest = try SliceWork.manifest(name, snapshot)
-    let document =
-      format == .yaml
-      ? ManifestFile.text(manifest, base: snapshot.base(ofSlice: name).hex)
-      : try format.text(manifest.document(withDefaults: false))
-    session.print("\(lines: document)")
+    // These can be applied again.
+    let snapshot = RegisterSnapshot(try await client.get("/v1/registers", as: APIRegisters.self))
+    let documents = try (name.map { [$0] } ?? all.map(\.name)).map { name in
+      let manifest = try SliceWork.manifest(name, snapshot)
+      return format == .yaml
+        ? ManifestFile.text(manifest, base: snapshot.base(ofSlice: name).hex)
+        : try format.text(manifest.document(withDefaults: false))
+    }
+    session.print("\(lines: documents.joined(separator: "---\n"))")
   }
 
   private func registers(_ prefix: String) async throws {
     let target = "/v1/registers?prefix=\(PeerAddress.percentEncoded(prefix))"
     let answer = try await client.get(target, as: APIRegisters.self)
-    try session.print(
-      answer.registers, format, table: { Tables.registers(answer.registers, now: now) })
+    let names = format.isStructured ? KeyNames() : try await KeyNames(client)
+    try show(answer.registers, Tables.registers(answer.registers, now: now, names: names)) {
+      "register/\($0.path)"
+    }
   }
 
   private func clusters() async throws -> [ClusterRow] {
@@ -103,7 +119,9 @@ public struct Listing: Sendable {
   }
 
   private func services() async throws -> [APIService] {
-    try await client.get("/v1/services", as: [APIService].self)
+    try await client.get("/v1/services", as: [APIService].self).filter {
+      $0.namespace == namespace ?? $0.namespace
+    }
   }
 
   private func tunnels() async throws -> [APITunnel] {

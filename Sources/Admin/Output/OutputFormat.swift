@@ -3,11 +3,23 @@ public import Console
 internal import FoundationEssentials
 
 /// The values of `-o`.
-public enum OutputFormat: String, CaseIterable, Hashable, Sendable {
+public enum OutputFormat: Hashable, Sendable {
   case table, wide, json, yaml
+  /// `kind/name` of each object that `get` lists. Other commands print as for `table`.
+  case name
+  case jsonPath(JSONPath)
+
+  public init?(argument: String) {
+    let plain: [String: OutputFormat] = [
+      "table": .table, "wide": .wide, "json": .json, "yaml": .yaml, "name": .name,
+    ]
+    let path = argument.hasPrefix("jsonpath=") ? JSONPath(String(argument.dropFirst(9))) : nil
+    guard let format = plain[argument] ?? path.map(Self.jsonPath) else { return nil }
+    self = format
+  }
 
   /// Whether the format is for programs rather than people.
-  public var isStructured: Bool { self == .json || self == .yaml }
+  public var isStructured: Bool { ![.table, .wide, .name].contains(self) }
 
   /// A value as JSON or YAML; field names are those of the API. Ends with a newline. Characters that are
   /// not printable are escaped, so nothing is lost and a terminal shows them.
@@ -16,12 +28,14 @@ public enum OutputFormat: String, CaseIterable, Hashable, Sendable {
     encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
     do {
       let data = try encoder.encode(value)
-      guard self == .yaml else {
+      guard self != .json else {
         return String(decoding: data, as: UTF8.self).printableLines + "\n"
       }
-      return try JSON(parsing: data, limits: JSONLimits(bytes: .max, values: .max)).yaml
+      let json = try JSON(parsing: data, limits: JSONLimits(bytes: .max, values: .max))
+      if case .jsonPath(let path) = self { return path.text(json) }
+      return json.yaml
     } catch {
-      throw AdminError(.failed, "cannot write the answer as \(rawValue): \(error)")
+      throw AdminError(.failed, "cannot write the answer: \(error)")
     }
   }
 }

@@ -48,14 +48,16 @@ public struct Table: Hashable, Sendable {
     self.rows = rows
   }
 
-  /// Ends with a newline.
-  public func text(wide: Bool, style: TextStyle = .plain) -> TerminalText {
+  /// Returns the lines, each with a newline.
+  ///
+  /// - Parameter width: the terminal's. Cells of the widest columns wrap until the table fits.
+  public func text(wide: Bool, style: TextStyle = .plain, width: Int? = nil) -> TerminalText {
     rows.isEmpty
-      ? "\(ifEmpty)\n" : lines(wide: wide, style: style).map { "\($0)\n" }.joined()
+      ? "\(ifEmpty)\n" : lines(wide: wide, style: style, width: width).map { "\($0)\n" }.joined()
   }
 
   /// Headings and rows.
-  func lines(wide: Bool, style: TextStyle) -> [TerminalText] {
+  func lines(wide: Bool, style: TextStyle, width: Int? = nil) -> [TerminalText] {
     let shown = columns.indices.filter { wide || !columns[$0].isWide }
     let head = shown.map { Cell(columns[$0].title, .strong) }
     let body = rows.map { row in
@@ -63,13 +65,40 @@ public struct Table: Hashable, Sendable {
         index < row.count ? Cell(row[index].text.printable(), row[index].tone) : ""
       }
     }
-    let widths = shown.indices.map { position in
+    var widths = shown.indices.map { position in
       body.reduce(head[position].text.count) {
-        let width = $1[position].text.count
-        return width > Self.alignedWidth ? $0 : max($0, width)
+        let count = $1[position].text.count
+        return count > Self.alignedWidth && width == nil ? $0 : max($0, count)
       }
     }
-    return ([head] + body).map { line($0, shown, widths, style) }
+    guard let width else { return ([head] + body).map { line($0, shown, widths, style) } }
+    while widths.reduce(-2, { $0 + $1 + 2 }) > width,
+      let widest = widths.indices.max(by: { widths[$0] < widths[$1] }), widths[widest] > 4
+    {
+      widths[widest] -= 1
+    }
+    return ([head] + body).flatMap { Self.wrapped($0, widths) }.map {
+      line($0, shown, widths, style)
+    }
+  }
+
+  /// Breaks after spaces and commas where it can.
+  private static func wrapped(_ row: [Cell], _ widths: [Int]) -> [[Cell]] {
+    var rest = row.map { $0.text[...] }
+    var out: [[Cell]] = []
+    repeat {
+      out.append(
+        row.indices.map { index in
+          var piece = rest[index].prefix(widths[index])
+          if piece.endIndex < rest[index].endIndex, let end = piece.lastIndex(where: " ,".contains)
+          {
+            piece = piece[...end]
+          }
+          rest[index] = rest[index][piece.endIndex...]
+          return Cell(String(piece), row[index].tone)
+        })
+    } while rest.contains { !$0.isEmpty }
+    return out
   }
 
   /// A longer cell shifts the rest of its own row and no other row.

@@ -6,7 +6,9 @@ internal import Slices
 
 /// The lists that `get` prints.
 public enum Tables {
-  public static func slices(_ slices: [APISlice], now: APITime) -> Table {
+  public static func slices(_ slices: [APISlice], now: APITime, names: KeyNames = KeyNames())
+    -> Table
+  {
     var table = Table(
       [
         .init("NAME"), .init("STATE"), .init("CIDR"), .init("MEMBERS"),
@@ -19,7 +21,8 @@ public enum Tables {
         Table.Cell(slice.spec["cidr"]?.string),
         Table.Cell(slice.members.map(\.cluster).joined(separator: ",")),
         "\(slice.services)", Table.Cell(slice.changedAt.map { Age.text($0, now: now) }),
-        Table.Cell(slice.changedBy?.short), Table.Cell(slice.conflicts.joined(separator: ",")),
+        Table.Cell(slice.changedBy.map(names.name)),
+        Table.Cell(slice.conflicts.joined(separator: ",")),
         Table.Cell(slice.detail),
       ]
     }
@@ -136,7 +139,9 @@ public enum Tables {
     }
   }
 
-  public static func grants(_ grants: [APIGrant], now: APITime) -> Table {
+  public static func grants(_ grants: [APIGrant], now: APITime, names: KeyNames = KeyNames())
+    -> Table
+  {
     var table = Table(
       [
         .init("ID"), .init("SUBJECT"), .init("CAPABILITIES"), .init("STATE"), .init("ENDS"),
@@ -146,7 +151,7 @@ public enum Tables {
       ], ifEmpty: "No grants.")
     table.rows = grants.map { grant in
       let subject =
-        grant.subject?.short
+        grant.subject.map(names.name)
         ?? "root (\(grant.rootThreshold ?? 1) of \(grant.rootKeys?.count ?? 1))"
       return [
         "\(grant.id.short)", Table.Cell(subject),
@@ -154,7 +159,8 @@ public enum Tables {
         Table.Cell(grant.state.rawValue, tone(grant.state)),
         Table.Cell(grant.notAfter.map { Age.text($0, now: now) } ?? "never"),
         "\(grant.delegationDepth)", "\(grant.changesets)", Table.Cell(Age.text(grant.at, now: now)),
-        Table.Cell(grant.under?.short), Table.Cell(grant.author?.short), Table.Cell(grant.message),
+        Table.Cell(grant.under?.short), Table.Cell(grant.author.map(names.name)),
+        Table.Cell(grant.message),
         Table.Cell(grant.detail),
       ]
     }
@@ -170,7 +176,9 @@ public enum Tables {
     }
   }
 
-  public static func registers(_ registers: [APIRegister], now: APITime) -> Table {
+  public static func registers(
+    _ registers: [APIRegister], now: APITime, names: KeyNames = KeyNames()
+  ) -> Table {
     var table = Table(
       [
         .init("PATH"), .init("SCOPE"), .init("CHANGED"), .init("BY"), .init("VALUES", right: true),
@@ -180,7 +188,8 @@ public enum Tables {
       let first = register.values.first
       return [
         "\(register.path)", "\(register.scope)",
-        Table.Cell(first.map { Age.text($0.at, now: now) }), Table.Cell(first?.author.short),
+        Table.Cell(first.map { Age.text($0.at, now: now) }),
+        Table.Cell(first.map { names.name($0.author) }),
         Table.Cell("\(register.values.count)", register.isConflict ? .bad : .plain),
         Table.Cell(register.effective.map { PlanWords.show($0) } ?? "(deleted)"),
         Table.Cell(first?.changeset.short),
@@ -189,7 +198,9 @@ public enum Tables {
     return table
   }
 
-  public static func log(_ entries: [CheckedLogEntry], now: APITime) -> Table {
+  public static func log(_ entries: [CheckedLogEntry], now: APITime, names: KeyNames = KeyNames())
+    -> Table
+  {
     var table = Table(
       [
         .init("WHEN"), .init("ID"), .init("AUTHOR"), .init("STATE"), .init("SIGNATURE"),
@@ -200,7 +211,7 @@ public enum Tables {
       let changeset = entry.changeset
       return [
         Table.Cell(Age.text(changeset.at, now: now)), "\(changeset.id.short)",
-        "\(changeset.author.short)",
+        "\(names.name(changeset.author))",
         Table.Cell(
           Self.word(changeset.state), changeset.state == .counting ? .good : .warning),
         Table.Cell(

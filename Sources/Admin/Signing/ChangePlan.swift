@@ -53,6 +53,26 @@ public struct ChangePlan: Hashable, Sendable {
   public var changes: [PlanChange] { slices.flatMap(\.changes) }
   public var notes: [String] { slices.flatMap(\.notes) }
 
+  /// Whether it removes a member or a namespace, changes addresses or links, or changes who may connect or export.
+  var endsTraffic: Bool {
+    func items(_ list: String?) -> Set<Substring> {
+      Set((list ?? "").split(whereSeparator: "[], ".contains))
+    }
+    let existing = slices.filter { plan in
+      !plan.changes.contains { $0.kind == .created && $0.path == "slice/\(plan.slice)" }
+    }
+    return existing.flatMap(\.changes).contains { change in
+      let section = change.path.split(separator: "/").dropFirst(2).first
+      if section == "isolation" || section == "exports" { return true }
+      return change.kind != .created
+        && change.fields.contains { field in
+          ["cidr", "maxClusters", "overlay", "topology", "block"].contains(
+            where: field.field.hasPrefix)
+            || (field.field == "namespaces" && !items(field.old).isSubset(of: items(field.new)))
+        }
+    }
+  }
+
   /// Capabilities that its author needs.
   public var needs: [NeededRight] {
     slices.filter { !$0.isEmpty }.map { .hold(.slice($0.slice)) }

@@ -22,7 +22,13 @@ public struct ManifestFile: Sendable {
   public static func read(_ paths: [String]) throws(AdminError) -> [ManifestFile] {
     guard !paths.isEmpty else { throw .usage("no manifest given", fix: "Use -f FILE.") }
     var out: [ManifestFile] = []
-    for path in paths {
+    let expanded = paths.flatMap { path in
+      let names = TextFile.names(in: path).filter { name in
+        !name.hasPrefix(".") && [".yaml", ".yml", ".json"].contains(where: name.hasSuffix)
+      }
+      return names.isEmpty ? [path] : names.map { "\(path)/\($0)" }
+    }
+    for path in expanded {
       out += try parse(try TextFile.read(path), file: path == "-" ? "standard input" : path)
     }
     var files: [String: String] = [:]
@@ -47,7 +53,7 @@ public struct ManifestFile: Sendable {
     }
     var out: [ManifestFile] = []
     var problems: [String] = []
-    for document in documents {
+    for (index, document) in documents.enumerated() {
       if document.value["kind"]?.string == SignedChangesetFile.kind {
         throw .usage(
           "\(file): this is a signed changeset, not a manifest",
@@ -56,7 +62,8 @@ public struct ManifestFile: Sendable {
       do throws(ManifestError) {
         switch try Manifest(document.value) {
         case .slice(let slice):
-          let base = documents.count == 1 ? bases.first : nil
+          let base =
+            documents.count == bases.count ? bases[index] : documents.count == 1 ? bases.first : nil
           out.append(ManifestFile(file: file, manifest: slice, base: base))
         }
       } catch {

@@ -108,12 +108,12 @@ public struct Revocation: Hashable, Sendable {
 /// Finds grants by what a person types: a key, a grant's ID, or the first digits of either.
 public enum GrantLookup {
   public static func find(_ text: String, in grants: [APIGrant]) throws(AdminError) -> [APIGrant] {
-    let text = text.lowercased()
+    let text = KeyNames(grants).key(named: text)?.hex ?? text.lowercased()
     guard text.utf8.count >= 6, text.utf8.allSatisfy({ "0123456789abcdef".utf8.contains($0) })
     else {
       throw .usage(
         "\"\(text)\" is not a key or a grant",
-        fix: "Use at least 6 hexadecimal digits; `starling get grants` shows them.")
+        fix: "Use a name, or at least 6 hexadecimal digits; `starling get grants` shows them.")
     }
     let byID = grants.filter { $0.id.hex.hasPrefix(text) }
     let byKey = grants.filter { $0.subject?.hex.hasPrefix(text) ?? false }

@@ -11,19 +11,11 @@ struct Delete: AsyncParsableCommand {
       peers lose all access and report the phase `removed`.
 
       Example:
-        starling delete slice blue
+        starling delete slice/blue
         starling delete cluster eu-1 --force
       """)
 
-  enum Kind: String, ExpressibleByArgument, CaseIterable {
-    case slice, cluster
-  }
-
-  @Argument(help: "What to delete: slice or cluster.")
-  var kind: Kind
-
-  @Argument(help: "Name of the slice or cluster.")
-  var name: String
+  @OptionGroup var object: ObjectArguments
 
   @Flag(help: "Delete even if it is in use.")
   var force = false
@@ -33,15 +25,17 @@ struct Delete: AsyncParsableCommand {
 
   func run() async throws {
     let session = try common.session()
+    let (kind, name) = try object.one()
     switch kind {
-    case .slice:
+    case .slices:
       var request = change.request()
       request.needsConfirmation = true
       try await session.change(request) { snapshot throws(AdminError) in
         try ChangePlan(deleting: name, from: snapshot, force: force)
       }
-    case .cluster:
+    case .clusters:
       try await session.remove(cluster: name, force: force, change.request())
+    default: throw AdminError.usage("only a slice or a cluster can be deleted")
     }
   }
 }

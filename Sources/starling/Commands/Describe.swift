@@ -11,20 +11,23 @@ struct Describe: AsyncParsableCommand {
         starling describe grant 3f2a91c0
       """)
 
-  @Argument(help: "Kind: slice, cluster, service, tunnel or grant.")
-  var kind: Listing.Kind
+  @OptionGroup var object: ObjectArguments
 
-  @Argument(help: "Name. A service is namespace/name, a tunnel is slice/cluster.")
-  var name: String
+  @Option(
+    name: .shortAndLong, help: ArgumentHelp("The namespace of the service.", valueName: "name"))
+  var namespace: String?
 
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions
 
   func run() async throws {
     let session = try common.session()
+    let (kind, name) = try object.one()
     try await session.withPeer { client in
-      try await Listing(session: session, client: client, format: output.output)
-        .describe(kind, name)
+      try await Listing(
+        session: session, client: client, format: output.output, namespace: namespace
+      )
+      .describe(kind, name)
     }
   }
 }

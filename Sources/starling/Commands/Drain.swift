@@ -12,7 +12,7 @@ struct Drain: AsyncParsableCommand {
         starling drain eu-1 --wait
       """)
 
-  @Argument(help: "Name of the cluster.") var cluster: String
+  @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
   @OptionGroup var change: ChangeOptions
   @OptionGroup var common: CommonOptions
 
@@ -29,7 +29,7 @@ struct Undrain: AsyncParsableCommand {
         starling undrain eu-1 --wait
       """)
 
-  @Argument(help: "Name of the cluster.") var cluster: String
+  @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
   @OptionGroup var change: ChangeOptions
   @OptionGroup var common: CommonOptions
 

@@ -16,7 +16,7 @@ struct Edit: AsyncParsableCommand {
   @Argument(help: "Kind: slice.", completion: .list(["slice"]))
   var kind: SliceKind
 
-  @Argument(help: "Name of the slice.")
+  @Argument(help: "Name of the slice.", completion: .names(.slices))
   var name: String
 
   @OptionGroup var change: ChangeOptions

@@ -1,24 +1,33 @@
-public import Admin
-public import ArgumentParser
+import Admin
+import ArgumentParser
 
 struct Get: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "List objects as a peer sees them.",
     discussion: """
       Kinds: \(Listing.Kind.allCases.map(\.rawValue).joined(separator: ", ")); the singular works too \
-      (`get slice blue`). A single slice as YAML or JSON is its manifest, which `apply` accepts.
+      (`get slice blue`). Slices as YAML, and a single slice as JSON, are manifests, which `apply` accepts.
 
       Example:
         starling get slices -o wide
         starling get slice blue -o yaml > blue.yaml
+        starling get services -n shop -w
         starling get registers --prefix slice/blue
       """)
 
-  @Argument(help: "Kind of the objects.")
-  var kind: Listing.Kind
+  @OptionGroup var object: ObjectArguments
 
-  @Argument(help: "Name of one object. Default: all.")
-  var name: String?
+  @Option(
+    name: .shortAndLong,
+    help: ArgumentHelp("With services: only those of this namespace.", valueName: "name"))
+  var namespace: String?
+
+  @Flag(
+    name: [.customShort("A"), .long], help: "List services of all namespaces, which is the default."
+  )
+  var allNamespaces = false
+
+  @OptionGroup var watching: WatchOption
 
   @Option(
     help: ArgumentHelp("With registers: only paths that begin with this text.", valueName: "path"))
@@ -29,15 +38,13 @@ struct Get: AsyncParsableCommand {
 
   func run() async throws {
     let session = try common.session()
-    try await session.withPeer { client in
-      try await Listing(session: session, client: client, format: output.output)
-        .run(kind, name: name, prefix: prefix ?? "")
+    let (kind, name) = try object.read()
+    try await session.watchPeer(if: watching.watch, output.output) { client in
+      try await Listing(
+        session: session, client: client, format: output.output,
+        namespace: allNamespaces ? nil : namespace
+      )
+      .run(kind, name: name, prefix: prefix ?? "")
     }
-  }
-}
-
-extension Listing.Kind: ExpressibleByArgument {
-  public init?(argument: String) {
-    self.init(loosely: argument)
   }
 }

@@ -3,6 +3,7 @@ import Admin
 import ArgumentParser
 import Base
 import Replication
+import Slices
 
 struct GrantCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -15,7 +16,7 @@ struct GrantCommand: AsyncParsableCommand {
         read            read the API of peers over the network
 
       Example, a team's admin for its own slices, for a quarter:
-        starling grant 5f0c... --capability 'slice:blue-*' --capability read --not-after 90d
+        starling grant 5f0c... --name ana --capability 'slice:blue-*' --capability read --not-after 90d
 
       Example, an operator who can admit clusters, and delegate that over two levels:
         starling grant 81aa... --capability admit --capability grant --delegate 2
@@ -23,6 +24,9 @@ struct GrantCommand: AsyncParsableCommand {
 
   @Argument(help: ArgumentHelp("The public key, 64 hexadecimal digits.", valueName: "key"))
   var subject: PublicKeyArgument
+
+  @Option(help: "A name for the key, which `log` shows and `revoke` accepts.")
+  var name: String?
 
   @Option(
     help: ArgumentHelp(
@@ -55,6 +59,9 @@ struct GrantCommand: AsyncParsableCommand {
   @OptionGroup var output: OutputOptions
 
   func validate() throws {
+    guard name.map({ NameRules.isLabel($0) }) ?? true else {
+      throw ValidationError("--name can have lower-case letters, digits and dashes.")
+    }
     guard !capability.isEmpty else { throw ValidationError("Add at least one --capability.") }
     guard (0...3).contains(delegate) else { throw ValidationError("--delegate has to be 0 to 3.") }
   }
@@ -65,7 +72,8 @@ struct GrantCommand: AsyncParsableCommand {
       subject: subject.key, capabilities: Set(capability.map(\.capability)).sorted(),
       notAfterMilliseconds: notAfter.map { session.now.milliseconds + $0.milliseconds },
       delegationDepth: delegate)
-    let text = message.isEmpty ? "grant to \(subject.key.short)" : message
+    let reason = message.isEmpty ? "grant to \(subject.key.short)" : message
+    let text = name.map { "@\($0) \(reason)" } ?? reason
     try await session.withPeer { client in
       let state = try await session.signingState(client)
       let (changeset, choice) = try session.sign(

@@ -17,7 +17,7 @@ struct Replace: AsyncParsableCommand {
         starling join @eu-1.token
       """)
 
-  @Argument(help: "The cluster's name.")
+  @Argument(help: "The cluster's name.", completion: .names(.clusters))
   var cluster: String
 
   @OptionGroup var token: TokenOptions

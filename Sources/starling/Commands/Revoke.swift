@@ -21,7 +21,8 @@ struct Revoke: AsyncParsableCommand {
 
   @Argument(
     help: ArgumentHelp(
-      "The key or the grant: all digits, or the first ones if they are unique.", valueName: "key"))
+      "A name, or the key or the grant: all digits, or the first ones if they are unique.",
+      valueName: "key"))
   var subject: String
 
   @Option(

@@ -19,8 +19,8 @@ struct Slice: AsyncParsableCommand {
           starling slice join blue us-1 --namespace shop --namespace pay --wait
         """)
 
-    @Argument(help: "Name of the slice.") var slice: String
-    @Argument(help: "Name of the cluster.") var cluster: String
+    @Argument(help: "Name of the slice.", completion: .names(.slices)) var slice: String
+    @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
 
     @Option(
       help: ArgumentHelp(
@@ -60,8 +60,8 @@ struct Slice: AsyncParsableCommand {
           starling slice leave blue us-1 --wait
         """)
 
-    @Argument(help: "Name of the slice.") var slice: String
-    @Argument(help: "Name of the cluster.") var cluster: String
+    @Argument(help: "Name of the slice.", completion: .names(.slices)) var slice: String
+    @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
     @OptionGroup var change: ChangeOptions
     @OptionGroup var common: CommonOptions
 

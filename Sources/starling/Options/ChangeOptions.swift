@@ -56,7 +56,8 @@ struct ManifestOption: ParsableArguments {
   @Option(
     name: [.customShort("f"), .customLong("file")],
     help: ArgumentHelp(
-      "A manifest; `-` is standard input. May be given several times.", valueName: "file"),
+      "A manifest, or a folder of them; `-` is standard input. May be given several times.",
+      valueName: "file"),
     completion: .file(extensions: ["yaml", "yml"]))
   var files: [String]
 

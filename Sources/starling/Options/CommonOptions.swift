@@ -88,4 +88,14 @@ struct OutputOptions: ParsableArguments {
   var output: OutputFormat = .table
 }
 
-extension OutputFormat: ExpressibleByArgument {}
+extension OutputFormat: ExpressibleByArgument {
+  public static var allValueStrings: [String] {
+    ["table", "wide", "json", "yaml", "name", "jsonpath=TEMPLATE"]
+  }
+  public static var defaultCompletionKind: CompletionKind { .list(allValueStrings.dropLast()) }
+}
+
+struct WatchOption: ParsableArguments {
+  @Flag(name: .shortAndLong, help: "Print again after each change, until Ctrl-C.")
+  var watch = false
+}

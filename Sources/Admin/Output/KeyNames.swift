@@ -1,0 +1,38 @@
+public import API
+internal import Base
+internal import Replication
+internal import Slices
+
+/// Names for keys: `root`, `cluster/eu-1` for a peer, or the name from `starling grant --name`.
+///
+/// A person's name is the first word of the grant's signed message, `@ana`. Any admin who can grant can choose it, so a
+/// name that several keys have is shown with each key's digits.
+public struct KeyNames: Sendable {
+  private var names: [PublicKey: String] = [:]
+  private var counts: [String: Int] = [:]
+
+  public init(_ grants: [APIGrant] = []) {
+    for key in grants.first?.rootKeys ?? [] { names[key] = "root" }
+    for grant in grants where grant.state == .valid || grant.state == .expired {
+      guard let key = grant.subject, names[key] == nil else { continue }
+      let word = String(grant.message.prefix { $0 != " " }.dropFirst())
+      if grant.message.hasPrefix("@"), NameRules.isLabel(word) { names[key] = word }
+      for case .own(let cluster) in grant.capabilities { names[key] = "cluster/\(cluster)" }
+    }
+    for name in names.values { counts[name, default: 0] += 1 }
+  }
+
+  public init(_ client: PeerClient) async throws {
+    self.init(try await client.get("/v1/grants", as: APIGrants.self).grants)
+  }
+
+  func name(_ key: PublicKey) -> String {
+    names[key].map { counts[$0] == 1 ? $0 : "\($0) (\(key.short))" } ?? key.short
+  }
+
+  /// `nil` unless exactly one key has the name. A name that looks like the digits of a key never replaces them.
+  func key(named name: String) -> PublicKey? {
+    guard counts[name] == 1, name.count < 6 || !name.allSatisfy(\.isHexDigit) else { return nil }
+    return names.first { $0.value == name }?.key
+  }
+}
