@@ -152,6 +152,7 @@ let package = Package(
     core("Nodes", ["Base", "Kubernetes", "Slices"]),
     core(
       "Peer", ["Base", "Membership", "Replication", "SetReconciliation", "Slices"], computes: true),
+    core("Diagnosis", ["Base", "Kubernetes", "Nodes", "Slices"]),
     core("Controller", ["Base", "Naming", "Replication", "Slices", "Tunnel"]),
 
     // What travels between peers: Protobuf messages, framing, sealed datagrams.
@@ -223,9 +224,16 @@ let package = Package(
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
       ]),
     adapter(
+      "DiagnosisIO", ["Base", "Diagnosis", "Host", "Naming", "Nodes", "Slices", "Sockets"],
+      [
+        .product(name: "AsyncHTTPClient", package: "async-http-client"),
+        .product(name: "Logging", package: "swift-log"),
+      ] + nio("NIOCore", "NIOHTTP1", "NIOPosix")),
+    adapter(
       "Daemon",
       [
-        "API", "Base", "Controller", "Feeds", "Host", "Identity", "Kubernetes", "KubernetesIO",
+        "API", "Base", "Controller", "Diagnosis", "DiagnosisIO", "Feeds", "Host", "Identity",
+        "Kubernetes", "KubernetesIO",
         "Membership",
         "Naming", "Nodes", "Peer", "PeerIO", "Replication", "SetReconciliation", "Slices",
         "Sockets",
@@ -260,10 +268,23 @@ let package = Package(
         "KubernetesIO", "Manifests", "Replication", "Slices", "Wire",
       ], []),
 
+    // The commands that examine a running ClusterSet, and the dashboard.
+    .target(
+      name: "Inspection",
+      dependencies: [
+        "Admin", "API", "Base", "Console", "Diagnosis", "DiagnosisIO", "Host", "Installer",
+        "InstallerIO", "Kubernetes", "KubernetesIO", "Slices",
+        .product(name: "HTTPTypes", package: "swift-http-types"),
+        .product(name: "Hummingbird", package: "hummingbird"),
+        .product(name: "Logging", package: "swift-log"),
+      ] + nio("NIOCore"),
+      resources: [.embedInCode("Page")], swiftSettings: settings),
+
     .executableTarget(
       name: "starling",
       dependencies: [
-        "Admin", "API", "Base", "Console", "Daemon", "Feeds", "Host", "Identity", "InstallerIO",
+        "Admin", "API", "Base", "Console", "Daemon", "Inspection", "Feeds", "Host", "Identity",
+        "InstallerIO",
         "PeerIO",
         "Replication", "Slices",
         "Sockets", "Tunnel", "TunnelIO", "Wire",
@@ -323,6 +344,7 @@ let package = Package(
     tests("Tunnel", ["Base", "Simulator"], computes: true),
     tests("Kubernetes", ["Base", "Replication", "Slices"]),
     tests("Installer", ["Base", "Kubernetes", "Slices"]),
+    tests("Diagnosis"),
     tests("Nodes", ["Base", "Kubernetes"]),
     tests(
       "Peer",
@@ -363,7 +385,7 @@ let package = Package(
 
 // The commands of the CLI wait for people and servers. Optimising them would only make the first build longer.
 for target in package.targets
-where ["Admin", "Installer", "InstallerIO", "starling"].contains(target.name) {
+where ["Admin", "Inspection", "Installer", "InstallerIO", "starling"].contains(target.name) {
   target.swiftSettings = settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 }
 

@@ -17,6 +17,7 @@ struct APIRoutes: Sendable {
     addState(to: router.group("v1").add(middleware: scans))
     addNetwork(to: router.group("v1").add(middleware: scans))
     addChangesets(to: router.group("v1"))
+    addDiagnosis(to: router.group("v1"))
   }
 
   // MARK: The peer and its ClusterSet
@@ -138,6 +139,33 @@ struct APIRoutes: Sendable {
         }
       return try Response.json(try await service.explain(subject))
     }
+  }
+
+  // MARK: Diagnosis
+
+  /// These wait for other peers, so they stay out of the queue of scans.
+  private func addDiagnosis(to v1: RouterGroup<APIContext>) {
+    let plain: [(RouterPath, APIDiagnosisRequest)] = [
+      ("doctor", .doctor), ("verify", .verify), ("activity", .activity),
+    ]
+    for (path, kind) in plain {
+      v1.get(path) { request, _ in
+        _ = try request.query()
+        return try await answer(kind)
+      }
+    }
+    v1.get("probe") { request, _ in
+      try await answer(.probe(name: try request.query(allowing: "name")["name"] ?? ""))
+    }
+    v1.get("overview") { request, _ in
+      try await answer(
+        .overview(revision: try request.query(allowing: "revision")["revision"] ?? ""))
+    }
+  }
+
+  private func answer(_ request: APIDiagnosisRequest) async throws -> Response {
+    let value = try await service.diagnose(request)
+    return try Response.json(value)
   }
 
   // MARK: Changesets

@@ -116,6 +116,40 @@ public struct APIExplanation: Codable, Hashable, Sendable {
   /// One sentence.
   public var summary: String
   public var steps: [APIExplainStep]
+  /// The destination for a test with packets, if the subject is the name of a service.
+  public var target: Target?
+
+  public struct Target: Codable, Hashable, Sendable {
+    /// The asked peer's cluster, then those that export the service.
+    public var clusters: [String] = []
+    public var slice = ""
+    /// The service as `namespace/name`.
+    public var service = ""
+    /// The service's first TCP port, else its first UDP port, else 0.
+    public var port: UInt16 = 0
+    public var isUDP = false
+    /// The addresses of a standalone cluster that may enter the slice; `nil` on Kubernetes.
+    public var sources: [String]?
+
+    public init() {}
+  }
+
+  /// Draws the conclusion from the steps.
+  ///
+  /// - Parameter proof: the packets that came back. Without any, the result is `degraded` at best.
+  public init(subject: String, steps: [APIExplainStep], proof: String?) {
+    if let broken = steps.first(where: { $0.outcome == .failed }) {
+      self.init(
+        subject: subject, verdict: .failed,
+        summary: "\(subject): it breaks at \"\(broken.title)\": \(broken.detail)", steps: steps)
+    } else {
+      let isProven = proof != nil && steps.allSatisfy { $0.outcome == .ok }
+      self.init(
+        subject: subject, verdict: isProven ? .ok : .degraded,
+        summary: "\(subject): \(proof ?? "no step failed, but no request has tested it")",
+        steps: steps)
+    }
+  }
 
   public init(subject: String, verdict: Verdict, summary: String, steps: [APIExplainStep]) {
     self.subject = subject

@@ -20,6 +20,8 @@ public protocol PeerService: Sendable {
   func services() async throws -> [APIService]
   func tunnels() async throws -> [APITunnel]
   func explain(_ subject: APIExplainSubject) async throws -> APIExplanation
+  /// Returns a type of the module `Diagnosis`, as the request's case says.
+  func diagnose(_ request: APIDiagnosisRequest) async throws -> any Encodable & Sendable
   func genesis() async throws -> APIGenesis
   func changeset(id: Digest) async throws -> APIChangeset
   /// The body of a push: one `SignedChangeset`, or a `ChangesetBatch` of at most 256. Returns when what
@@ -47,4 +49,18 @@ public struct APIBackup: Sendable {
     self.fileName = fileName
     self.chunks = chunks
   }
+}
+
+/// A request that examines the running system instead of the state.
+public enum APIDiagnosisRequest: Hashable, Sendable {
+  /// The `DoctorReport` of all peers.
+  case doctor
+  /// The `ProbeResult`s of all peers for their paths through tunnels.
+  case verify
+  /// The `ProbeResult`s of this peer for a service's name.
+  case probe(name: String)
+  /// The `Activity` of each cluster that answers.
+  case activity
+  /// This peer's `Overview`, unless the client has this revision.
+  case overview(revision: String)
 }

@@ -1,3 +1,6 @@
+internal import Base
+internal import Diagnosis
+internal import Kubernetes
 internal import PeerIO
 internal import Slices
 internal import TunnelIO
@@ -23,8 +26,18 @@ protocol Platform: Sendable {
   var inputProblems: [String] { get }
   /// Services of this cluster that ask for an export and do not get it, ascending.
   func refusals() async -> [ServiceExportReconciler.Refusal]
-  /// Why packets of slices do not get through this cluster's hosts, with what to do.
-  func hostObstacles() async -> [(problem: String, fix: String)]
+  /// The addresses at which the name server listens.
+  var nameServers: [IPEndpoint] { get }
+  /// By slice, why this cluster cannot serve it.
+  var failedSlices: [String: String] { get }
+  /// The slices as the peer's own host forwards them; `nil` if the host is not in the data path.
+  var hostSlices: [NodeSlice]? { get }
+  /// The traffic of this cluster's exports, one element for each gateway and service.
+  var serviceBytes: [ServiceBytes] { get }
+  /// Examines the host or the Kubernetes cluster.
+  ///
+  /// - Parameter isThorough: also contacts endpoints, nodes and the API server.
+  func findings(isThorough: Bool) async -> [Finding]
   func start() async throws
   func stop() async
   /// Reconciles soon, although nothing may have changed but the time.

@@ -109,16 +109,27 @@ actor GatewayReporter {
     let now = SystemClock.now.instant
     // Tunnels that no node can use are useless.
     let agent = NodeStatus.read(forDocument: document) ?? NodeStatus()
+    let services = status.exported(by: subject?.cluster ?? "")
+    let isNewPlanInForce = known.values.contains { $0.plan != status.plan } && isCurrent(agent)
     let tunnels = Dictionary(grouping: status.tunnels, by: \.slice)
     for slice in known.keys {
       known[slice]?.isSilent = false
-      known[slice]?.plan = status.plan
+      if known[slice]?.plan == nil || isNewPlanInForce { known[slice]?.plan = status.plan }
+      known[slice]?.services = services.filter { $0.slice == slice }
       known[slice]?.failure =
         failures[slice] ?? (agent.problem.isEmpty ? agent.unserved[slice] ?? "" : agent.problem)
       known[slice]?.listen = status.listen.description
       known[slice]?.tunnels = (tunnels[slice] ?? []).map { measured($0, now) }
         .sorted { ($0.remote, $0.replica) < ($1.remote, $1.replica) }
     }
+  }
+
+  /// Whether the agent beside the gateway has applied its document, if it has any.
+  private func isCurrent(_ agent: NodeStatus) -> Bool {
+    guard !agent.document.isEmpty,
+      let content = try? PrivateFile.read(document, limit: NodeFeed.limit)
+    else { return true }
+    return agent.document == NodeStatus.digest(ofDocument: content.bytes)
   }
 
   /// A process that says nothing is not known to carry anything.

@@ -52,6 +52,16 @@ extension TunnelReport {
 }
 
 extension GatewayStatus {
+  package func exported(by cluster: String) -> [ServiceBytes] {
+    ServiceBytes.sums(
+      services.filter { $0.exporter == cluster }.map { traffic in
+        var out = ServiceBytes(
+          slice: traffic.slice, service: "\(traffic.namespace)/\(traffic.name)")
+        (out.sent, out.received) = (traffic.figures.sentBytes, traffic.figures.receivedBytes)
+        return out
+      })
+  }
+
   /// One for each gateway, ascending.
   package static func list(_ reports: [SliceGatewayReport]) -> [GatewayStatus] {
     Dictionary(grouping: reports, by: \.gateway).sorted { $0.key < $1.key }.map { gateway, own in

@@ -1,22 +1,22 @@
 internal import Base
-internal import Console
+package import Console
 internal import Foundation
 internal import Installer
-internal import Kubernetes
-internal import KubernetesIO
+package import Kubernetes
+package import KubernetesIO
 
 /// One cluster as `starling install` works on it, with the rights of the context's user.
-struct ClusterClient: Sendable {
+package struct ClusterClient: Sendable {
   /// Of the kubeconfig.
-  let context: String
-  let transport: APITransport
-  let pods: PodConnector
+  package let context: String
+  package let transport: APITransport
+  package let pods: PodConnector
 
   /// Keeps what this program sets apart from what the peer sets.
   static let manager = "starling-install"
   static let poll: Duration = .milliseconds(200)
 
-  init(_ context: String, _ access: ClusterAccess) {
+  package init(_ context: String, _ access: ClusterAccess) {
     self.context = context
     transport = APITransport(access)
     pods = PodConnector(access)
@@ -25,7 +25,7 @@ struct ClusterClient: Sendable {
   // MARK: Requests
 
   /// - Parameter what: for the error: `create the Namespace starling-system`.
-  func send(_ request: APIRequest, _ what: String) async throws -> APIResponse {
+  package func send(_ request: APIRequest, _ what: String) async throws -> APIResponse {
     var wait: Duration = .milliseconds(200)
     for attempt in 0... {
       let response: APIResponse
@@ -46,7 +46,7 @@ struct ClusterClient: Sendable {
     throw CancellationError()
   }
 
-  func failure(_ failure: APIFailure, _ what: String) -> AdminError {
+  package func failure(_ failure: APIFailure, _ what: String) -> AdminError {
     AdminError(
       .failed, "\(context): cannot \(what): \(failure)",
       fix: failure.isForbidden
@@ -54,7 +54,7 @@ struct ClusterClient: Sendable {
         : "Fix this, then run the same command again.")
   }
 
-  func get(_ type: ResourceType, _ key: ObjectKey) async throws -> KubernetesObject? {
+  package func get(_ type: ResourceType, _ key: ObjectKey) async throws -> KubernetesObject? {
     let what = "read \(type) \(key)"
     let response = try await send(.get(ObjectID(type, key)), what)
     if response.status == 404 { return nil }
@@ -67,7 +67,7 @@ struct ClusterClient: Sendable {
   /// Objects of a type; none where the type is not served.
   ///
   /// - Parameter most: no more pages are read after this number of objects.
-  func list(
+  package func list(
     _ type: ResourceType, namespace: String = "", labels: String = "", most: Int = 1 << 20
   ) async throws -> [KubernetesObject] {
     let what = "list \(type)"
@@ -116,7 +116,7 @@ struct ClusterClient: Sendable {
   }
 
   /// An object that is gone already is accepted.
-  func delete(_ type: ResourceType, _ key: ObjectKey) async throws {
+  package func delete(_ type: ResourceType, _ key: ObjectKey) async throws {
     let what = "delete \(type) \(key)"
     let response = try await send(.delete(ObjectID(type, key), uid: ""), what)
     guard response.isSuccess || response.status == 404 else {
@@ -127,7 +127,7 @@ struct ClusterClient: Sendable {
   // MARK: Waiting
 
   /// - Returns: the first value that there is before the time is over.
-  func wait<T: Sendable>(
+  package func wait<T: Sendable>(
     _ limit: Duration, every interval: Duration = poll, _ body: () async throws -> T?
   ) async throws -> T? {
     let end = ContinuousClock.now + limit
@@ -201,20 +201,9 @@ extension ClusterClient {
   }
 
   private func may(_ verb: String, _ resource: String, in group: String) async throws -> Bool {
-    let parts = resource.split(separator: "/").map { String($0) }
-    let review: JSON = .object([
-      "apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview",
-      "spec": [
-        "resourceAttributes": .object([
-          "verb": .string(verb), "resource": .string(parts[0]), "group": .string(group),
-          "subresource": parts.count > 1 ? .string(parts[1]) : nil,
-        ])
-      ],
-    ])
     let what = "ask for your user's rights"
     let response = try await send(
-      APIRequest(
-        .post, path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body: review), what)
+      .accessReview(verb, resource, in: group), what)
     guard response.isSuccess, let json = try? JSON(parsing: response.body) else {
       throw failure(response.failure, what)
     }

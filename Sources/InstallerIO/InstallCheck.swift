@@ -3,8 +3,8 @@ internal import Admin
 internal import Base
 internal import Console
 internal import Foundation
-internal import Installer
-internal import Kubernetes
+package import Installer
+package import Kubernetes
 internal import KubernetesIO
 
 /// Makes the slice, waits until every part works, and proves it with a request from each cluster to each other one.
@@ -174,7 +174,7 @@ struct InstallCheck: Sendable {
 
 extension ClusterClient {
   /// ServiceExports in the version that is served.
-  func exports() async throws -> ResourceType {
+  package func exports() async throws -> ResourceType {
     for version in MCS.versions {
       let type = ResourceType.serviceExports.version(version)
       let response = try await send(
@@ -187,7 +187,7 @@ extension ClusterClient {
       fix: "Run the same command again.")
   }
 
-  func applyPods(_ objects: [InstallObject]) async throws {
+  package func applyPods(_ objects: [InstallObject]) async throws {
     let applied = try await wait(.seconds(30)) { () async throws -> Bool? in
       do {
         try await apply(objects)

@@ -411,7 +411,7 @@ public struct Installation: Sendable {
 }
 
 /// Runs `body` for all at once; results come in the order of the input.
-func inOrder<Input: Sendable, Output: Sendable>(
+package func inOrder<Input: Sendable, Output: Sendable>(
   _ inputs: [Input], _ body: @escaping @Sendable (Input) async throws -> Output
 ) async throws -> [Output] {
   try await withThrowingTaskGroup(of: (Int, Output).self) { group in

@@ -4,7 +4,7 @@ internal import Base
 internal import Console
 internal import Foundation
 internal import Installer
-internal import Kubernetes
+package import Kubernetes
 internal import KubernetesIO
 
 /// A cluster that is being installed.
@@ -99,7 +99,7 @@ extension KubernetesObject {
   }
 
   /// Of a Pod that does not run: why.
-  var complaint: String {
+  package var complaint: String {
     for condition in status["conditions"]?.array ?? []
     where condition["status"] == "False" && condition["message"]?.string?.isEmpty == false {
       return (condition["message"]?.string ?? "").printable(limit: 300)

@@ -75,7 +75,7 @@ package actor ClusterWatch {
   }
 
   /// Whether the server answers any of the watches.
-  var isConnected: Bool { watches.values.contains { $0.machine.isConnected } }
+  package var isConnected: Bool { watches.values.contains { $0.machine.isConnected } }
 
   package var counts: [ResourceType: EventCounts] { watches.mapValues(\.events) }
 

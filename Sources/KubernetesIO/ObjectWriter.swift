@@ -19,6 +19,9 @@ package actor ObjectWriter {
   /// Requests by kind and outcome, for metrics.
   private(set) var counts: [String: UInt64] = [:]
 
+  /// The reasons why the API server refuses objects that are still to be written; at most 64.
+  package private(set) var refusals: [ObjectID: String] = [:]
+
   package init(
     _ transport: APITransport, logger: Logger, mayWrite: @escaping @Sendable () async -> Bool,
     compare: @escaping @Sendable () -> Void,
@@ -32,11 +35,16 @@ package actor ObjectWriter {
   }
 
   package func replace(_ actions: [ObjectDiffer.Action]) {
+    if !refusals.isEmpty {
+      let wanted = Set(actions.map(\.id))
+      refusals = refusals.filter { wanted.contains($0.key) }
+    }
     run { $0.replace(actions, now: $1, effects: &$2) }
   }
 
   package func clear() {
     queue.clear()
+    refusals = [:]
     timer?.cancel()
   }
 
@@ -63,6 +71,7 @@ package actor ObjectWriter {
       }
     case .done(let action):
       count(action, "done")
+      refusals[action.id] = nil
       logger.debug(
         "object written", metadata: ["object": "\(action.id)", "how": "\(action.kind.rawValue)"])
       if action.kind == .revert { reverted(action.id) }
@@ -70,6 +79,7 @@ package actor ObjectWriter {
       count(action, "refused")
       let isExpected =
         failure.isConflict || failure.isNotFound || failure.isNamespaceTerminating
+      if !isExpected, refusals.count < 64 { refusals[action.id] = "\(failure)" }
       let level: Logger.Level = isExpected ? .debug : .warning
       logger.log(
         level: level, "object refused",

@@ -16,7 +16,7 @@ public enum GatewayMetricsServer {
   ) async throws {
     let registry = MetricsRegistry()
     ProcessMetrics.register(in: registry)
-    registry.collect { TunnelMetrics.set(status(), in: $0) }
+    registry.collect { TunnelMetrics.set(all: [status()], in: $0) }
     let metrics = MetricsText(registry)
     let listener = HTTPListener(
       option: "--metrics", place: .plain(endpoint),

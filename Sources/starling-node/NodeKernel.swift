@@ -205,7 +205,7 @@ struct NodeKernel {
     forwarded.observe(
       try read(["nft", "-j", "list", "counters", "table", "inet", "starling-node"]))
     guard forwarded.isBlocked,
-      let chain = ForwardChain.all(in: try read(["nft", "-j", "list", "chains"])).first
+      let chain = FirewallChain.dropping(in: try read(["nft", "-j", "list", "chains"])).first
     else { return nil }
     return
       "no recent connection of a slice passed this node's filters, and the chain \(chain) drops by default; "

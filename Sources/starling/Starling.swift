@@ -53,8 +53,13 @@ struct Starling: AsyncParsableCommand {
       CommandGroup(
         name: "Look",
         subcommands: [
-          Get.self, Describe.self, Status.self, Members.self, Conflicts.self, Explain.self,
-          Log.self,
+          Get.self, Describe.self, Status.self, Members.self, Conflicts.self, Log.self, Top.self,
+          Dashboard.self,
+        ]),
+      CommandGroup(
+        name: "Diagnose",
+        subcommands: [
+          Doctor.self, Explain.self, Verify.self, Benchmark.self, Gather.self, Probe.self,
         ]),
       CommandGroup(
         name: "Run",

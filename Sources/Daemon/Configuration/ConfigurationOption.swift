@@ -23,6 +23,8 @@ public struct ConfigurationOption: Hashable, Sendable {
     case advertised
     /// An HTTP proxy.
     case proxy
+    /// An HTTP URL without a password.
+    case url
     case address
     case prefix
     case list(Kind)
@@ -100,6 +102,9 @@ public struct ConfigurationOption: Hashable, Sendable {
     .init(
       "metrics.listen", .optional(.endpoint), "127.0.0.1:7480",
       "Address for /metrics, /healthz and /readyz over HTTP; empty: off."),
+    .init(
+      "traces.url", .optional(.url), "",
+      "URL of an OTLP/HTTP collector for traces of changes; empty: off."),
     .init(
       "log.level", .choice(["trace", "debug", "info", "notice", "warning", "error", "critical"]),
       "info", "Lowest level that is logged to standard error."),
@@ -221,6 +226,7 @@ extension ConfigurationOption.Kind {
     case .endpoint: "ip:port, such as 0.0.0.0:7946 or [::]:7946"
     case .hostPort: "host:port, such as peer.example.com:7946 or [2001:db8::1]:7946"
     case .advertised: Self.hostPort.allowed + ", or name=host:port for the peer of that host name"
+    case .url: "a URL such as http://collector:4318/v1/traces"
     case .proxy: "host:port or http://user:password@host:port, such as proxy.example.com:3128"
     case .address: "an IPv4 or IPv6 address"
     case .prefix: "a prefix without host bits, such as 10.0.0.0/16"
@@ -255,6 +261,7 @@ extension ConfigurationOption.Kind {
     case .endpoint: IPEndpoint(text) != nil
     case .hostPort: NameRules.isHostPort(text)
     case .advertised: AdvertisedAddress(text) != nil
+    case .url: ["http://", "https://"].contains(where: text.hasPrefix) && !text.contains("@")
     case .proxy: HTTPProxy(text) != nil
     case .address: IPAddress(text) != nil
     case .prefix: IPPrefix(text) != nil

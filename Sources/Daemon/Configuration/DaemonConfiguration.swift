@@ -75,6 +75,7 @@ public struct DaemonConfiguration: Hashable, Sendable {
   public var joinTokenFile: String?
   public var api: API
   public var metricsListen: IPEndpoint?
+  public var tracesURL: String?
   /// A level's name as swift-log spells it.
   public var logLevel: String
   public var logFormat: StandardErrorLog.Format
@@ -117,6 +118,7 @@ public struct DaemonConfiguration: Hashable, Sendable {
       maximumConnections: read.integer("api.maximumConnections"),
       pushesPerMinute: read.integer("api.pushesPerMinute"))
     metricsListen = read.endpoint("metrics.listen")
+    tracesURL = read.text("traces.url")
     logLevel = read.text("log.level") ?? "info"
     logFormat = read.text("log.format").flatMap(StandardErrorLog.Format.init) ?? .text
     platform = read.text("platform").flatMap(Platform.init) ?? .none

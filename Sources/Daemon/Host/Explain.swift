@@ -1,5 +1,6 @@
 public import API
 internal import Base
+internal import Diagnosis
 internal import Peer
 internal import PeerIO
 internal import Replication
@@ -17,6 +18,9 @@ extension PeerHost {
       if let slice = view.slices[name] {
         walk.add(ServiceExplanation.unlabelled(slice, local: engine.identity.cluster))
       }
+      for tunnel in try await tunnels() where tunnel.slice == name {
+        explain(tunnel: tunnel, &walk)
+      }
       return walk.result
     case .tunnel(let text):
       let parts = text.split(separator: "/").map(String.init)
@@ -28,6 +32,7 @@ extension PeerHost {
         "a tunnel is wanted", !wanted.isEmpty, "\(wanted.count) slices link the two clusters",
         fix: "Both clusters have to be members of one slice whose topology links them.")
       for tunnel in wanted { explain(tunnel: tunnel, &walk) }
+      walk.proof = "the other gateway answers probes"
       return walk.result
     case .name(let name):
       return try await explain(name: name)
@@ -36,28 +41,30 @@ extension PeerHost {
 
   private func explain(name: String) async throws -> APIExplanation {
     var walk = ExplainWalk("name \(name)")
-    let plain = name.hasSuffix(".") ? String(name.dropLast()) : name
-    let known = try await services().first { $0.names.contains(plain) }
-    let labels = plain.split(separator: ".").map(String.init)
+    let examiner = try fleet().examiner
+    let view = await examiner.view()
+    let known = ResolvedService(name, in: view, examiner)
+    let labels = name.split(separator: ".").map(String.init)
     guard known != nil || labels.count > 1 else {
       walk.step(
         "the name belongs to a service", false, "it has one label",
         fix: "Names are SERVICE.NAMESPACE.svc.ZONE, or an alias of a slice.")
       return walk.result
     }
-    let service = ServiceName(
-      namespace: known?.namespace ?? labels[1], name: known?.name ?? labels[0])
-    let engine = try joinedEngine()
-    let view = try await engine.read { ClustersetView(StateRegisters(state: $0.state)) }
-    let local = engine.identity.cluster
-    let slices = view.slices(of: local).filter { known == nil || $0.name == known?.slice }
+    let service = known?.service.service ?? ServiceName(namespace: labels[1], name: labels[0])
+    let local = examiner.cluster
+    let slices = view.slices(of: local).filter { known == nil || $0.name == known?.slice.name }
     walk.step(
       "this cluster takes part in a slice", !slices.isEmpty,
       slices.map(\.name).joined(separator: ", "),
       fix: "starling slice join SLICE \(local) --namespace NAMESPACE")
-    for obstacle in await current?.platform?.hostObstacles() ?? [] {
+    for finding in await examiner.platform?.findings(isThorough: false).bounded ?? []
+    where FindingCode(rawValue: finding.code)?.stopsForwarding == true {
+      let cure = finding.attributed(to: local)
       walk.step(
-        "each host of this cluster forwards packets", false, obstacle.problem, fix: obstacle.fix)
+        "each host of this cluster forwards packets", false,
+        "\(finding.object): \(finding.message)",
+        fix: cure.command.isEmpty ? cure.advice : cure.command)
     }
     for problem in current?.platform?.inputProblems.prefix(16) ?? [] {
       walk.warn("the services file is valid", problem, fix: "Correct the file.")
@@ -81,12 +88,31 @@ extension PeerHost {
       where tunnel.slice == slice.name && explanation.clusters.contains(tunnel.cluster) {
         explain(tunnel: tunnel, &walk)
       }
-      walk.step(
-        "the name is answered", !known.answers.isEmpty,
-        known.answers.isEmpty ? "with nothing" : known.answers.joined(separator: ", "),
-        fix: "See the steps above.")
+      for conflict in known.service.conflicts {
+        walk.warn(
+          "the exports agree", conflict.description,
+          fix: "Give the service the same definition in all clusters.")
+      }
     }
-    return walk.result
+    if known == nil, !walk.hasFailed {
+      walk.step(
+        "the name belongs to a service", false, "it is in no zone of this ClusterSet",
+        fix: "Use \(service.name).\(service.namespace).svc.\(NameRules.clustersetZone).")
+    }
+    var out = walk.result
+    out.target = known.map { target($0, examiner) }
+    return out
+  }
+
+  private func target(_ known: ResolvedService, _ examiner: Examiner) -> APIExplanation.Target {
+    var out = APIExplanation.Target()
+    out.clusters = [examiner.cluster] + known.service.clusters
+    (out.slice, out.service) = (known.slice.name, "\(known.service.service)")
+    (out.port, out.isUDP) = (known.port?.port ?? 0, known.port?.transport == .udp)
+    out.sources = examiner.platform?.hostSlices?.filter { $0.slice == known.slice.name }.flatMap(
+      \.sources
+    ).map(\.description)
+    return out
   }
 
   private func explain(slice name: String, _ walk: inout ExplainWalk) async throws -> Bool {
@@ -109,6 +135,10 @@ extension PeerHost {
       "this cluster takes part", local?.state == .active,
       local.map { "\($0.state.rawValue) \($0.detail)" } ?? "not a member",
       fix: "starling slice join \(name) \(engine.identity.cluster) --namespace NAMESPACE")
+    if let problem = current?.platform?.failedSlices[name] {
+      walk.step(
+        "its rules are in force on this host", false, problem, fix: "starling edit slice \(name)")
+    }
     if let problem = current?.platform?.gatewayProblem {
       walk.step("the gateway runs", false, problem, fix: "Correct this and restart starlingd.")
     }
@@ -127,7 +157,9 @@ extension PeerHost {
     walk.step(
       "the tunnel to \(tunnel.cluster) in \(tunnel.slice) carries traffic",
       tunnel.state == .established, detail,
-      fix: "Allow UDP to \(tunnel.endpoint ?? "its endpoints"); check the logs of both sides.")
+      fix:
+        "Allow UDP to \(tunnel.endpoint ?? "its endpoints"). `starling doctor` examines both sides."
+    )
   }
 }
 
@@ -135,6 +167,8 @@ extension PeerHost {
 struct ExplainWalk {
   private let subject: String
   private var steps: [APIExplainStep] = []
+  /// The packets that came back.
+  var proof: String?
 
   init(_ subject: String) {
     self.subject = subject
@@ -166,11 +200,7 @@ struct ExplainWalk {
   }
 
   var result: APIExplanation {
-    let broken = steps.first { $0.outcome == .failed }
-    return APIExplanation(
-      subject: subject, verdict: broken == nil ? .ok : .failed,
-      summary: broken.map { "\(subject): it breaks at \"\($0.title)\": \($0.detail)" }
-        ?? "\(subject): no problem found",
-      steps: steps)
+    APIExplanation(
+      subject: subject, steps: steps, proof: proof)
   }
 }

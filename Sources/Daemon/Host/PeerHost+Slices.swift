@@ -40,10 +40,11 @@ extension PeerHost {
     let refusals = await platform?.refusals() ?? []
     let services = try await engine.read { peer in
       let view = ClustersetView(StateRegisters(state: peer.state))
+      let drained = view.drained
       return view.slices(of: cluster).flatMap { slice in
         slice.services.map { service in
           APIService(
-            service, in: slice, local: cluster, zones: zones,
+            service, in: slice, local: cluster, zones: zones, drained: drained,
             reachable: reachable.map { $0[slice.name] ?? [] }, peer: peer)
         }
       }
@@ -169,7 +170,7 @@ extension [APIService] {
 extension APIService {
   fileprivate init(
     _ service: ServiceImport, in slice: SliceView, local: String, zones: [String],
-    reachable: Set<String>?, peer: Peer
+    drained: Set<String>, reachable: Set<String>?, peer: Peer
   ) {
     let exporters = service.exports.map { export in
       let members = peer.admitted.values.filter { $0.cluster == export.cluster }
@@ -188,6 +189,9 @@ extension APIService {
             node: $0.node.isEmpty ? nil : $0.node, ready: $0.ready)
         })
     }
+    let reachability = Reachability(
+      local: local, reachable: Set(exporters.filter(\.reachable).map(\.cluster)), drained: drained)
+    let selected = EndpointSelection(service, dns: slice.dns, reachability: reachability).clusters
     let base = "\(service.service.name).\(service.service.namespace)"
     self.init(
       slice: slice.name, namespace: service.service.namespace, name: service.service.name,
@@ -198,13 +202,14 @@ extension APIService {
           appProtocol: $0.appProtocol.isEmpty ? nil : $0.appProtocol)
       },
       names: zones.map { "\(base).svc.\($0)" } + ["\(base).svc.clusterset.local"],
-      answers: exporters.filter(\.reachable)
+      answers: exporters.filter { selected.contains($0.cluster) }
         .flatMap { $0.endpoints.filter(\.ready).map(\.address) }.sorted(),
       exporters: exporters,
       conditions: [
         APICondition(
           type: "Conflict", status: service.conflicts.isEmpty ? "False" : "True",
-          reason: ExportConflict.conditionReason(service.conflicts), message: "")
+          reason: ExportConflict.conditionReason(service.conflicts),
+          message: service.conflicts.map(\.description).joined(separator: "; "))
       ], allowedExporters: slice.exportRules.exporters(of: service.service))
   }
 }

@@ -152,7 +152,9 @@ extension PeerHost {
     let engine = try joinedEngine()
     do {
       let verdicts = try await engine.submit(body, from: source)
-      return APIPushAnswer(results: verdicts.map(APIPushResult.init))
+      let answer = APIPushAnswer(results: verdicts.map(APIPushResult.init))
+      await trace(answer, engine)
+      return answer
     } catch CheckError.malformed(let error) {
       throw APIProblem.badRequest(
         "The body is not a signed changeset: \(error).",

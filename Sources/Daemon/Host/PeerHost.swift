@@ -1,5 +1,6 @@
 public import API
 internal import Base
+internal import DiagnosisIO
 internal import Foundation
 public import Host
 public import Identity
@@ -37,6 +38,9 @@ public final class PeerHost: Service, Sendable {
     var engine: PeerEngine
     var transports: PeerEngine.Transports
     var platform: (any Platform)?
+    var fleet: Fleet?
+    var metrics: FleetMetrics?
+    var traces: TraceExporter?
   }
 
   /// Opens the data directory; fails with one clear line where it cannot be used.
@@ -188,6 +192,7 @@ public final class PeerHost: Service, Sendable {
       throw APIProblem.conflict(
         reason, fix: "Correct the configuration and start starlingd again.")
     }
+    startDiagnosis(&joined)
     self.joined.withLock { $0 = joined }
     keepLeaf(leaf, of: engine, on: loop)
     collectMetrics(engine)

@@ -23,6 +23,7 @@ struct GatewayOperator: Sendable {
   struct Report: Sendable {
     /// Ascending by gateway.
     var statuses: [GatewayStatus] = []
+    var services: [ServiceBytes] = []
     /// By slice; `nil` for one where membership decides.
     var reachable: [String: Set<String>] = [:]
     /// Slices that no gateway can serve, with the reason.
@@ -165,6 +166,7 @@ struct GatewayOperator: Sendable {
     }
     let living = reports.all.filter { pods.contains($0.pod) }
     out.statuses = GatewayStatus.list(living)
+    out.services = living.flatMap(\.services)
     for (slice, own) in Dictionary(grouping: living, by: \.slice)
     where own.allSatisfy({ !$0.failure.isEmpty }) {
       out.failures[slice] = own[0].failure

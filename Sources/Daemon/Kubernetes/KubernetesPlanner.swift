@@ -178,6 +178,8 @@ actor KubernetesPlanner {
     var lacksAuthority = false
     /// Slices some of whose objects are not what they should be.
     var unsettled: Set<String> = []
+    /// Nodes or gateways go by an earlier state, perhaps for a slice or a cluster that is gone.
+    var isDataPathLagging = false
     /// The state may lack what these objects show.
     var isHeldBack = false
   }
@@ -203,16 +205,16 @@ actor KubernetesPlanner {
     // Only the leader makes keys and certificates.
     if input.role == .acts { dataPath += gateways.actions(view, objects, now: input.now) }
     actions += dataPath + imports
-    // The objects of nodes and gateways serve all slices. No change waits for the imports of a flood.
-    let unsettled =
-      dataPath.isEmpty && rollout.lagging.isEmpty && !gateways.isLagging(objects)
-      ? actions.compactMap { $0.isThrottled ? nil : services.namespaces[$0.id.key.namespace] }
-      : view.slices(of: cluster).map(\.name)
+    // No change waits for the imports of a flood.
+    let unsettled = actions.compactMap {
+      $0.isThrottled ? nil : services.namespaces[$0.id.key.namespace]
+    }
+    let isLagging = !dataPath.isEmpty || !rollout.lagging.isEmpty || gateways.isLagging(objects)
     let allowed = start.allowed(actions, isConfirmed: input.picture.isConfirmed)
     return Work(
       actions: allowed, events: tell(input),
       nextMilliseconds: gateways.nextMilliseconds, lacksAuthority: gateways.lacksAuthority,
-      unsettled: Set(unsettled),
+      unsettled: Set(unsettled), isDataPathLagging: isLagging,
       isHeldBack: allowed.count < actions.count)
   }
 

@@ -27,7 +27,7 @@ extension KubernetesPlatform {
           labels: ["state": reason?.rawValue ?? "Unknown"]
         ).set(Double(nodes[reason] ?? 0))
       }
-      for status in self.gatewayStatuses { TunnelMetrics.set(status, in: registry) }
+      TunnelMetrics.set(all: self.gatewayStatuses, in: registry)
     }
   }
 }

@@ -197,12 +197,6 @@ final class KubernetesPlatform: Platform {
     state.withLock { $0.isNaming ? nil : "The cluster's objects are not known yet." }
   }
   var lostGateways: [String] { state.withLock { $0.tunnels.lost } }
-  func hostObstacles() async -> [(problem: String, fix: String)] {
-    let networks = await state.withLock { $0.watch }?.objects?.all(.nodeNetworks) ?? []
-    return NodeStatus.problems(networks).prefix(16).map {
-      ("\($0.node): \($0.message)", "See: kubectl describe nodenetwork \($0.node)")
-    }
-  }
   func refusals() async -> [ServiceExportReconciler.Refusal] {
     await state.withLock { $0.planner }?.exportRefusals ?? []
   }
@@ -354,8 +348,10 @@ final class KubernetesPlatform: Platform {
       ($0.nextMilliseconds, $0.lacksAuthority) = (work.nextMilliseconds, work.lacksAuthority)
       if publication.decision.isPatient { $0.isUnsure = true }
     }
-    engine.enforced(
-      input.picture.version, except: publication.decision.unready.union(work.unsettled))
+    if !work.isDataPathLagging {
+      engine.enforced(
+        input.picture.version, except: publication.decision.unready.union(work.unsettled))
+    }
     if isHolder, await lease.mayWrite {
       await writer.replace(work.actions)
       send(work.events)

@@ -1,10 +1,13 @@
 internal import Base
 internal import Controller
+internal import Diagnosis
+internal import DiagnosisIO
+internal import Feeds
 internal import Glibc
 internal import Host
+internal import Kubernetes
 internal import Logging
 internal import NIOCore
-internal import Nodes
 internal import Peer
 internal import PeerIO
 internal import Replication
@@ -149,11 +152,22 @@ final class StandalonePlatform: Platform {
   var gatewayProblem: String? { gateways.problem }
   var lostGateways: [String] { gateways.lost }
   var inputProblems: [String] { state.withLock { $0.fileProblems.map(\.description) } }
-  func hostObstacles() async -> [(problem: String, fix: String)] {
-    await ForeignFirewall.obstacles().map {
-      ("the chain \($0) drops what this host forwards", $0.fix(prefix: GatewayDevice.namePrefix))
-    }
+  var nameServers: [IPEndpoint] { configuration.standalone.dnsListen }
+  var failedSlices: [String: String] { state.withLock { $0.failing.reported } }
+  var hostSlices: [NodeSlice]? { state.withLock { $0.latest?.rules ?? [] } }
+  var serviceBytes: [ServiceBytes] {
+    gateways.statuses.flatMap { $0.exported(by: engine.identity.cluster) }
   }
+
+  func findings(isThorough: Bool) async -> [Finding] {
+    let host = HostExamination(
+      slices: (hostSlices ?? []).filter { failedSlices[$0.slice] == nil },
+      services: state.withLock { $0.pass.services },
+      nameServers: nameServers, showsNamesToAll: configuration.standalone.dnsClients == "all")
+    return await host.findings(isThorough: isThorough)
+      + inputProblems.map { Finding(.servicesFileInvalid, "file/services", $0) }
+  }
+
   func refusals() -> [ServiceExportReconciler.Refusal] {
     state.withLock { $0.latest?.decision.refusals ?? [] }.sorted { $0.service < $1.service }
   }
@@ -438,7 +452,7 @@ final class StandalonePlatform: Platform {
           labels: ["outcome": outcome]
         ).raise(to: count)
       }
-      for status in self.gateways.statuses { TunnelMetrics.set(status, in: registry) }
+      TunnelMetrics.set(all: self.gateways.statuses, in: registry)
     }
   }
 }

@@ -109,6 +109,31 @@ public final class MetricsRegistry: Sendable {
     }
   }
 
+  /// Sets all series of a gauge at once, so that those of clusters and services that are gone end.
+  ///
+  /// - Parameter rows: the values of the labels with the gauge's value. Those after 20 times `seriesLimit` are left out.
+  public func replace(_ name: String, help: String, labels: [String], _ rows: [([String], Double)])
+  {
+    var family = Family(kind: .gauge, help: help, labels: labels, bounds: [])
+    for (values, value) in rows.prefix(seriesLimit * 20) {
+      let gauge = Gauge()
+      gauge.set(value)
+      family.series[values] = .gauge(gauge)
+    }
+    state.withLock { $0.families[name] = family }
+  }
+
+  /// Forgets the series of all metrics whose first labels are these, unless they have one of these values.
+  public func retain(labels: [String], values: Set<[String]>) {
+    state.withLock { state in
+      for (name, family) in state.families where family.labels.starts(with: labels) {
+        state.families[name]?.series = family.series.filter {
+          values.contains(Array($0.key.prefix(labels.count)))
+        }
+      }
+    }
+  }
+
   /// Registers a function that runs before each exposition, to set values that are read rather than counted.
   public func collect(_ collector: @escaping @Sendable (MetricsRegistry) -> Void) {
     state.withLock { $0.collectors.append(collector) }

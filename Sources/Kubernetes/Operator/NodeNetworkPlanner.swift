@@ -1,4 +1,4 @@
-internal import Base
+public import Base
 public import Slices
 
 /// Says of each node what of the slices is on it: one NodeNetwork a Node, which the agents of all nodes
@@ -180,13 +180,13 @@ public struct NodeNetworkPlanner: Sendable {
   }
 
   /// The server taints a node that does not answer.
-  static func isAway(_ node: KubernetesObject) -> Bool {
+  public static func isAway(_ node: KubernetesObject) -> Bool {
     (node.spec["taints"]?.array ?? []).contains {
       ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"].contains($0["key"]?.string)
     }
   }
 
-  private static func addresses(of node: KubernetesObject) -> [IPAddress] {
+  public static func addresses(of node: KubernetesObject) -> [IPAddress] {
     (node.status["addresses"]?.array ?? []).filter { $0["type"]?.string == "InternalIP" }
       .compactMap { $0["address"]?.string.flatMap { IPAddress($0) } }
   }

@@ -74,6 +74,8 @@ public struct SliceGatewayReport: Hashable, Sendable {
   public var reported: String
   /// The digest of the plan that is in force; `nil` in release 0.1.0.
   public var plan: String?
+  /// The exported services with the most traffic.
+  public var services: [ServiceBytes] = []
 
   /// Manager of the fields.
   public static let manager = "starling-gateway"
@@ -107,6 +109,9 @@ public struct SliceGatewayReport: Hashable, Sendable {
       failure: object.status["failure"]?.string ?? "",
       isSilent: object.status["silent"]?.bool ?? false, reported: reported)
     plan = object.status["plan"]?.string
+    services = (object.status["services"]?.array ?? []).prefix(ServiceBytes.limit).compactMap {
+      ServiceBytes($0, slice: slice)
+    }
   }
 
   /// Clusters that a tunnel leads to.
@@ -140,6 +145,7 @@ public struct SliceGatewayReport: Hashable, Sendable {
       "pod": .string(pod), "listen": .string(listen), "reported": .string(reported),
       "up": .string("\(up)/\(shown.count)"), "silent": .bool(isSilent),
       "plan": plan.map { .string($0) },
+      "services": services.isEmpty ? nil : .array(services.prefix(ServiceBytes.limit).map(\.json)),
       "failure": failure.isEmpty ? nil : .string(String(failure.prefix(1024))),
       "roundTrip": trips.max().map { .string(Self.time($0)) },
       "loss": loss.map { .string($0) },

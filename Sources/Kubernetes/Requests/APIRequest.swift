@@ -131,6 +131,25 @@ extension APIRequest {
       contentType: mergePatch, body: patch)
   }
 
+  /// Asks whether the sender has a right. The answer has `status.allowed`.
+  ///
+  /// - Parameter resource: the plural name, and a subresource after a slash.
+  public static func accessReview(_ verb: String, _ resource: String, in group: String)
+    -> APIRequest
+  {
+    let parts = resource.split(separator: "/").map { JSON.string(String($0)) }
+    let attributes = JSON.object([
+      "verb": .string(verb), "group": .string(group), "resource": parts.first,
+      "subresource": parts.dropFirst().first,
+    ])
+    return APIRequest(
+      .post, path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
+      body: [
+        "apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview",
+        "spec": ["resourceAttributes": attributes],
+      ])
+  }
+
   /// Deletes that very object, and not another that took its name since.
   public static func delete(_ id: ObjectID, uid: String) -> APIRequest {
     let options: JSON = .object([

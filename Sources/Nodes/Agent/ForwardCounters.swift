@@ -2,7 +2,7 @@ public import Base
 
 /// Notices that a node's filters drop all new connections of slices, by counting them before and after those filters.
 ///
-/// A `ForwardChain` alone proves nothing on a node, because most network plugins accept their Pods' packets in it.
+/// A `FirewallChain` alone proves nothing on a node, because most network plugins accept their Pods' packets in it.
 public struct ForwardCounters: Sendable {
   private static let directions = ["iifname", "oifname"]
   private var previous: [String: Int64] = [:]

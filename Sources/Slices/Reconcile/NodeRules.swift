@@ -85,7 +85,7 @@ public enum NodeRules {
     ]
   }
 
-  /// The node itself offers nothing to a slice but replies and an echo.
+  /// The node itself offers nothing to a slice but replies and an echo. `starling verify` expects its refusals.
   private static func input(_ slice: NodeSlice) -> [String] {
     let icmp = slice.cidr.network.family == .v4 ? "icmp" : "ipv6-icmp"
     let device = "iifname \"\(slice.device)\""
@@ -93,7 +93,7 @@ public enum NodeRules {
       "\(device) ct state established,related accept",
       "\(device) meta l4proto \(icmp) accept",
       // A workload in the node's own network: translated to an address of the node.
-    ] + exported(slice, from: device) + ["\(device) drop"]
+    ] + exported(slice, from: device) + refusal(device)
   }
 
   private static func exported(_ slice: NodeSlice, from device: String) -> [String] {

@@ -113,6 +113,10 @@ public struct ExportConflict: Hashable, Sendable {
   /// Clusters that differ from it, ascending.
   public var losers: [String]
 
+  public var description: String {
+    "\(reason.rawValue): the export of \(winner) decides, and differs from that of \(losers.joined(separator: ", "))"
+  }
+
   /// The condition's reason for a list of conflicts.
   public static func conditionReason(_ conflicts: [ExportConflict]) -> String {
     conflicts.isEmpty ? noConflicts : conflicts.map(\.reason.rawValue).joined(separator: ",")

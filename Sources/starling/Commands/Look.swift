@@ -2,6 +2,7 @@ import API
 import Admin
 import ArgumentParser
 import Console
+import Inspection
 
 struct Status: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -15,12 +16,14 @@ struct Status: AsyncParsableCommand {
   @Flag(help: "Show the tunnels of the peer's gateway instead.")
   var tunnels = false
 
+  @OptionGroup var watching: WatchOption
+
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions
 
   func run() async throws {
     let session = try common.session()
-    try await session.withPeer { client in
+    try await session.watchPeer(if: watching.watch, output.output) { client in
       guard !tunnels else {
         return try await Listing(session: session, client: client, format: output.output)
           .run(.tunnels, name: nil, prefix: "")
@@ -79,29 +82,33 @@ struct Explain: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Explain why a name, a slice or a tunnel works or fails.",
     discussion: """
-      Checks each step from the signed change to the packet. For a failed step it prints what to do.
+      Checks each step from the signed change to the packet. For a failed step it prints what to do. \
+      For a name it then asks the name server and connects: from --from, else from this host if it is \
+      a workload, else from a standalone peer's host.
 
       Example:
         starling explain web.shop.svc.slice.local
+        starling explain web.shop.svc.clusterset.local --from shop/client --context us
         starling explain slice/blue
         starling explain tunnel/blue/us-1
       """)
 
-  @Argument(help: "A DNS name, slice/NAME, tunnel/CLUSTER or tunnel/SLICE/CLUSTER.")
+  @Argument(
+    help: "A DNS name, slice/NAME, tunnel/CLUSTER or tunnel/SLICE/CLUSTER.",
+    completion: .serviceNames)
   var subject: String
+
+  @Option(
+    help: ArgumentHelp(
+      "The client: an address of this host, or NAMESPACE/POD, which gets an ephemeral container.",
+      valueName: "client"))
+  var from: String?
 
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions
 
   func run() async throws {
-    let session = try common.session()
-    let answer = try await session.withPeer { client in
-      try await client.get(ExplainQuery.target(subject), as: APIExplanation.self)
-    }
-    try session.print(answer, output.output) {
-      Reports.explanation(answer, style: session.output)
-    }
-    if answer.verdict == .failed { throw ExitCode(ExitStatus.failed.rawValue) }
+    try await NameTest(common.session(), subject: subject, from: from).run(output.output).check()
   }
 }
 
@@ -142,7 +149,9 @@ struct Log: AsyncParsableCommand {
     try await session.withPeer { client in
       let query = APILogQuery(limit: limit, path: path, rejected: rejected)
       let entries = try await LogCheck.entries(query, isVerified: !noVerify, with: client)
-      try session.print(entries, output.output, table: { Tables.log(entries, now: session.now) })
+      let names = try await KeyNames(client)
+      try session.print(
+        entries, output.output, table: { Tables.log(entries, now: session.now, names: names) })
       try LogCheck.check(entries)
     }
   }

@@ -89,6 +89,10 @@ final class FakePeer: PeerService {
     APIExplanation(subject: "\(subject)", verdict: .ok, summary: "", steps: [])
   }
 
+  func diagnose(_ request: APIDiagnosisRequest) async throws -> any Encodable & Sendable {
+    ["\(request)"]
+  }
+
   func genesis() async throws -> APIGenesis {
     APIGenesis(
       id: id, name: "world", rootKeys: [], rootThreshold: 1, rootGrant: id, zones: [],

@@ -55,6 +55,16 @@ spec:
                 reported: {description: "Time of the report; at least every 15 s.", type: string, format: date-time}
                 up: {description: "Established tunnels of all tunnels: 2/3", type: string, maxLength: 16}
                 plan: {description: SHA-256 of the plan that is in force., type: string, maxLength: 64}
+                services:
+                  description: Bytes of the exported services with the most traffic.
+                  type: array
+                  maxItems: 128
+                  items:
+                    type: object
+                    properties:
+                      name: {type: string, maxLength: 127}
+                      sentBytes: {type: integer, format: int64, minimum: 0}
+                      receivedBytes: {type: integer, format: int64, minimum: 0}
                 silent: {description: The gateway process does not answer., type: boolean}
                 failure: {description: Why the slice is not served., type: string, maxLength: 1024}
                 roundTrip: {description: The longest round-trip time., type: string, maxLength: 32}

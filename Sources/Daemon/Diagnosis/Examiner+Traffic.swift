@@ -1,0 +1,122 @@
+internal import Base
+internal import Diagnosis
+internal import DiagnosisIO
+internal import Host
+internal import Kubernetes
+internal import Peer
+internal import PeerIO
+internal import Slices
+internal import TunnelIO
+
+extension Examiner {
+  /// Tests the paths through this cluster's tunnels. A peer in a Pod is not in any slice, so there the gateways' own probes
+  /// are all that counts.
+  func verify() async -> [ProbeResult] {
+    let (view, tunnels) = (await view(), tunnels)
+    let paths = view.slices(of: cluster).flatMap { slice in
+      (slice.neighbours(of: cluster) + slice.relayedNeighbours(of: cluster)).compactMap { member in
+        member.block.flatMap { AddressAllocator.gateway(0, in: $0) }.map {
+          (slice.name, member.cluster, $0)
+        }
+      }
+    }
+    async let names = nameServers.prefix(1).concurrentMap {
+      await Prober().zone(at: [$0]).between(cluster, cluster)
+    }
+    let results = await paths.prefix(256).concurrentMap { slice, other, gateway -> [ProbeResult] in
+      let isUp = tunnels.contains {
+        $0.slice == slice && $0.cluster == other && $0.state == .established
+      }
+      var out = [
+        ProbeResult(
+          "tunnel", isUp ? .passed : .failed,
+          isUp ? "its probes are answered" : "its probes get no answer")
+      ]
+      if platform?.hostSlices == nil {
+        out.append(
+          ProbeResult("tcp", .skipped, "name two clusters with --context to test from Pods"))
+      } else if isUp {
+        // The gossip port is open on that host, and has to be closed to the slice.
+        out += await Prober(timeout: .seconds(3)).closedPort(
+          IPEndpoint(gateway, port: configuration.listen.port))
+      }
+      return out.map { $0.between(cluster, "\(slice)/\(other)") }
+    }
+    // Packets between gateways pass no forward chain.
+    var rest =
+      await platform?.findings(isThorough: false).filter {
+        FindingCode(rawValue: $0.code)?.stopsForwarding == true
+      }.map {
+        ProbeResult("forwarding", .failed, "\($0.object): \($0.message)")
+      } ?? []
+    if paths.count > results.count {
+      rest.append(ProbeResult("tunnel", .skipped, "\(paths.count - results.count) more paths"))
+    }
+    return await names + results.joined() + rest.map { $0.between(cluster, cluster) }
+  }
+
+  /// Resolves a service's name and connects to it from the peer's host.
+  func probe(_ name: String) async -> [ProbeResult] {
+    guard platform?.hostSlices != nil, let found = ResolvedService(name, in: await view(), self)
+    else { return [] }
+    let (port, isUDP) = (found.port?.port ?? 0, found.port?.transport == .udp)
+    if configuration.standalone.dnsClients == "all" {
+      return await Prober().request(name, port: port, isUDP: isUDP, at: nameServers)
+    }
+    // The name server shows the name to workloads only.
+    let lookup =
+      found.isStandard
+      ? await Prober().zone(at: nameServers)
+      : ProbeResult("dns", .skipped, "only a workload can look up this name")
+    return await [lookup]
+      + Prober().contact(found.addresses, port: port, isUDP: isUDP)
+  }
+
+  /// - Parameter slices: those whose services the reader may see.
+  func activity(in slices: Set<String>) async -> Activity {
+    var out = Activity()
+    var down = Set((platform?.waiting ?? []).map(\.cluster))
+    for (key, all) in Dictionary(grouping: tunnels, by: { [$0.slice, $0.cluster] }) {
+      let times = all.filter { $0.state == .established }.map {
+        $0.roundTripTime?.milliseconds ?? 0
+      }
+      if let best = times.min() {
+        out.tunnels[key[1]] = (best * 100).rounded() / 100
+      } else {
+        down.insert(key[1])
+      }
+    }
+    out.down = down.sorted()
+    let sums = ServiceBytes.sums(platform?.serviceBytes ?? []).filter { slices.contains($0.slice) }
+    for bytes in sums.prefix(Activity.serviceLimit) {
+      out.sent["\(bytes.slice)/\(bytes.service)"] = bytes.sent
+      out.received["\(bytes.slice)/\(bytes.service)"] = bytes.received
+    }
+    if platform?.hostSlices == nil {
+      out.refreshSeconds = TunnelReports.interval.milliseconds / 1000
+    }
+    for change in await engine.recentChanges().list.suffix(Self.shownChanges) {
+      out.inForce[change.id.short] = change.inForceAt
+    }
+    return out
+  }
+
+  private static let shownChanges = 10
+
+  func overview(unless revision: String) async -> Overview {
+    var out = Overview()
+    let view = await view()
+    let heard = (try? await engine.read { $0.heardClusters(now: SystemClock.instant) }) ?? []
+    out.clusters = view.clusters.mapValues {
+      !heard.contains($0.name) ? "unreachable" : $0.admission.isDrained ? "drained" : "alive"
+    }
+    out.services = Overview.services(view, cluster: cluster)
+    out.changes = await engine.recentChanges().list.suffix(Self.shownChanges).map {
+      Overview.Change(id: $0.id.short, message: $0.message, pushedAt: $0.pushedAt)
+    }
+    let current = "\(out.hashValue.magnitude)"
+    if current == revision { out = Overview() }
+    out.revision = current
+    return out
+  }
+}

@@ -1,0 +1,51 @@
+internal import Base
+internal import PeerIO
+internal import Replication
+internal import Slices
+
+/// The service that a DNS name stands for, and the endpoints that this cluster uses.
+struct ResolvedService {
+  let slice: SliceView
+  let service: ServiceImport
+  let clusters: [String]
+  /// Whether the name is that of the whole service, in the standard form.
+  let isStandard: Bool
+
+  /// Finds a service by its name, an alias, or the name of one of its endpoints.
+  init?(_ name: String, in view: ClustersetView, _ examiner: Examiner) {
+    let name = name.lowercased().split(separator: ".").joined(separator: ".")
+    let zones = examiner.engine.identity.genesis.zones + [NameRules.clustersetZone]
+    let suffixes = zones.flatMap { [".svc.\($0)", ".\($0)"] }
+    let stem = suffixes.first(where: name.hasSuffix).map { String(name.dropLast($0.count)) }
+    for slice in view.slices(of: examiner.cluster) {
+      let labels = stem?.split(separator: ".").map(String.init) ?? []
+      var candidates = slice.aliases.filter { $0.name == name || $0.name == stem }.map(\.service)
+      for labels in [labels] + (labels.last == slice.name ? [Array(labels.dropLast())] : [])
+      where labels.count > 1 {
+        candidates.append(
+          ServiceName(namespace: labels[labels.count - 1], name: labels[labels.count - 2]))
+      }
+      guard let service = candidates.compactMap(slice.service).first else { continue }
+      let reachable = examiner.platform?.reachableClusters?[slice.name] ?? []
+      let reachability = Reachability(
+        local: examiner.cluster, reachable: reachable, drained: view.drained)
+      (self.slice, self.service) = (slice, service)
+      isStandard = zones.contains {
+        name == "\(service.service.name).\(service.service.namespace).svc.\($0)"
+      }
+      clusters = EndpointSelection(service, dns: slice.dns, reachability: reachability).clusters
+      return
+    }
+    return nil
+  }
+
+  var port: ServicePort? {
+    service.ports.first { $0.transport == .tcp } ?? service.ports.first { $0.transport == .udp }
+  }
+
+  var addresses: [IPAddress] {
+    clusters.flatMap {
+      service.export(of: $0)?.endpoints.filter(\.ready).prefix(4).map(\.address) ?? []
+    }
+  }
+}

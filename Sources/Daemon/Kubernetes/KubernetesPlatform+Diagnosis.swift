@@ -1,0 +1,70 @@
+internal import Base
+internal import Diagnosis
+internal import DiagnosisIO
+internal import Host
+internal import Kubernetes
+internal import KubernetesIO
+internal import Slices
+internal import Synchronization
+
+extension KubernetesPlatform {
+  var nameServers: [IPEndpoint] { configuration.kubernetes.dnsListen }
+  var failedSlices: [String: String] { state.withLock { $0.failing.reported } }
+  var hostSlices: [NodeSlice]? { nil }
+  var serviceBytes: [ServiceBytes] { state.withLock { $0.tunnels.services } }
+
+  func findings(isThorough: Bool) async -> [Finding] {
+    let (watch, writer) = state.withLock { ($0.watch, $0.writer) }
+    let cluster = await watch?.objects.map { ClusterDiagnosis($0, namespace: namespace) }
+    async let dns = clusterDNS()
+    async let rights = isThorough ? missingRights() : []
+    async let proxies = kubeProxies(isThorough ? cluster?.nodes ?? [] : [])
+    var out = cluster?.findings(now: SystemClock.now.wallMilliseconds) ?? []
+    if !isThorough, await watch?.isConnected == false {
+      out.append(Finding(.apiServerUnreachable, "apiserver", "no watch is open"))
+    }
+    for (id, reason) in await writer?.refusals ?? [:] {
+      let slice = view?.slices.values.first {
+        $0.member(self.cluster)?.includes(namespace: id.key.namespace) == true
+      }
+      out.append(Finding(.objectRefused, "\(id)", reason, slice: slice?.name))
+    }
+    return await out + dns + rights + proxies
+  }
+
+  /// A peer in a Pod has the same resolver as other Pods.
+  private func clusterDNS() async -> [Finding] {
+    guard configuration.kubernetes.kubeconfig == nil, !nameServers.isEmpty else { return [] }
+    let result = await Prober().zone(at: Prober.systemServers)
+    return result.outcome == .passed
+      ? [] : [Finding(.clusterDNSNotForwarding, "zone/clusterset.local", result.detail)]
+  }
+
+  /// An open watch outlives the loss of its right, so the peer asks.
+  private func missingRights() async -> [Finding] {
+    let answers = await ClusterDiagnosis.needs.concurrentMap { [transport] type, verb in
+      let answer = try? await transport.send(
+        .accessReview(verb, type.plural, in: type.group), timeout: .seconds(2))
+      return answer.map {
+        (try? JSON(parsing: $0.body))?.at("status", "allowed") == false ? ["\(verb) \(type)"] : []
+      }
+    }.compactMap { $0 }
+    guard !answers.isEmpty else {
+      return [Finding(.apiServerUnreachable, "apiserver", "it does not answer")]
+    }
+    let missing = answers.joined().joined(separator: ", ")
+    return missing.isEmpty
+      ? [] : [Finding(.rightsMissing, "serviceaccount/starling", "it may not \(missing)")]
+  }
+
+  /// Some CNIs replace kube-proxy, so a port that is closed on all nodes says nothing.
+  private func kubeProxies(_ nodes: [(name: String, address: IPAddress)]) async -> [Finding] {
+    let answers = await nodes.shuffled().prefix(256).concurrentMap { node in
+      (name: node.name, problem: await Prober().connect(IPEndpoint(node.address, port: 10256)))
+    }
+    guard answers.contains(where: { $0.problem == nil }) else { return [] }
+    return answers.filter { $0.problem == .refused }.map {
+      Finding(.kubeProxyDown, "node/\($0.name)", "port 10256 is closed")
+    }
+  }
+}

@@ -1,0 +1,55 @@
+public import Base
+
+/// An nftables chain of another program, such as Docker, ufw or firewalld.
+public struct FirewallChain: Hashable, Sendable, CustomStringConvertible {
+  /// The family, the table and the chain's name.
+  public let path: [String]
+  /// Whether its policy is to drop.
+  public private(set) var isDropping = false
+
+  /// Names a chain; `nil` unless the path has three parts.
+  public init?(path: [String]) {
+    guard path.count == 3 else { return nil }
+    self.path = path
+  }
+
+  /// Returns the filter chains at a hook, from the output of `nft -j list chains`.
+  public static func all(at hook: String, in listing: JSON) -> [FirewallChain] {
+    (listing["nftables"]?.array ?? []).compactMap { item in
+      guard let chain = item["chain"], chain["hook"]?.string == hook, chain["type"] == "filter",
+        chain["table"]?.string?.hasPrefix("starling") == false
+      else { return nil }
+      var out = FirewallChain(path: ["family", "table", "name"].compactMap { chain[$0]?.string })
+      out?.isDropping = chain["policy"] == "drop"
+      return out
+    }
+  }
+
+  /// Returns the chains that drop forwarded packets by their policy.
+  public static func dropping(in listing: JSON) -> [FirewallChain] {
+    all(at: "forward", in: listing).filter(\.isDropping)
+  }
+
+  /// Returns the command that opens a port.
+  public func fix(transport: String, port: UInt16) -> String {
+    path[2] == "INPUT"
+      ? "\(iptables) -I INPUT -p \(transport) --dport \(port) -j ACCEPT"
+      : "nft insert rule \(self) \(transport) dport \(port) accept"
+  }
+
+  private var iptables: String { path[0] == "ip6" ? "ip6tables" : "iptables" }
+
+  public var description: String { path.joined(separator: " ") }
+
+  /// Returns the commands that accept the packets of all devices whose names begin with `prefix`.
+  ///
+  /// - Parameter isLast: puts the rules at the chain's end, so that NetworkPolicies still apply.
+  public func fix(prefix: String, isLast: Bool = false) -> String {
+    if path[2] == "FORWARD" {
+      let rule = iptables + (isLast ? " -A FORWARD" : " -I FORWARD")
+      return "\(rule) -i \(prefix)+ -j ACCEPT; \(rule) -o \(prefix)+ -j ACCEPT"
+    }
+    let rule = "nft \(isLast ? "add" : "insert") rule \(self)"
+    return "\(rule) iifname '\(prefix)*' accept; \(rule) oifname '\(prefix)*' accept"
+  }
+}
