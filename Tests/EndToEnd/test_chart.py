@@ -48,6 +48,16 @@ class Chart(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         return by_name(done.stdout)
 
+    def test_monitoring_has_the_files_of_deploy_observability(self):
+        objects = self.objects({"monitoring": {"podMonitor": True, "prometheusRule": True, "dashboards": True}})
+        folder = DEPLOY / "observability"
+        self.assertIn(("PodMonitor", NAMESPACE, "starling"), objects)
+        self.assertEqual(
+            objects["PrometheusRule", NAMESPACE, "starling"]["spec"], yaml.safe_load((folder / "alerts.yaml").read_text()))
+        self.assertEqual(
+            {name: json.loads(text) for name, text in objects["ConfigMap", NAMESPACE, "starling-dashboards"]["data"].items()},
+            {path.name: json.loads(path.read_text()) for path in folder.glob("*.json")})
+
     def test_helm_finds_no_fault(self):
         done = self.tool("helm", "lint", "--strict", CHART)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)

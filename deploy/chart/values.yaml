@@ -28,3 +28,12 @@ nodeAgent:
   nodeSelector: {}
   affinity: {}
   tolerations: []
+
+monitoring:
+  # Objects of the Prometheus Operator: scraping of peers and gateways, and the rules of deploy/observability.
+  podMonitor: false
+  prometheusRule: false
+  # A ConfigMap that Grafana's sidecar loads.
+  dashboards: false
+  # For all three, for example {release: kube-prometheus-stack}.
+  labels: {}
