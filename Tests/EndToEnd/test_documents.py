@@ -118,6 +118,10 @@ class Documents(unittest.TestCase):
             with self.subTest(metric=name):
                 self.assertIn(name, described)
 
+    def test_every_finding_is_described(self):
+        codes = re.findall(r'= "(\w+)"', (ROOT / "Sources/Diagnosis/FindingCode.swift").read_text())
+        self.assertEqual(re.findall(r"^### (.*)", (ROOT / "docs/doctor.md").read_text(), re.M), codes)
+
     def test_every_reason_is_described(self):
         """Of Events and conditions."""
         described = (ROOT / "docs" / "events.md").read_text()

@@ -1,4 +1,4 @@
-"""deploy/bench gossip|state|kill|attack|tunnel|kubernetes [--json]"""
+"""deploy/bench gossip|state|kill|attack|tunnel|kubernetes|diagnosis [--json]"""
 
 import argparse
 import json
@@ -7,7 +7,7 @@ import sys
 
 from lab import clusters
 
-from . import attack, gossip, kill, kubernetes, tunnel
+from . import attack, diagnosis, gossip, kill, kubernetes, tunnel
 
 
 def state(options):
@@ -80,6 +80,10 @@ def arguments():
     kind.add_argument("--flood", type=int, default=10_000, help="exports of the hostile member")
     kind.add_argument("--takeovers", type=int, default=4, help="of the Lease")
     kind.add_argument("--away", type=int, default=600, help="seconds without an API server")
+    kind = add("diagnosis", diagnosis.main, "doctor, the dashboard and a scrape (root, chromedriver)")
+    kind.add_argument("--peers", type=int, default=30)
+    kind.add_argument("--services", type=int, default=1000)
+    kind.add_argument("--runs", type=int, default=100, help="of doctor; each has to find nothing")
     return parser.parse_args()
 
 

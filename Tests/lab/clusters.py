@@ -347,14 +347,18 @@ class Lab:
         self.processes.append(process)
         return process
 
-    def cli(self, *arguments, check=True, stdin=None, clock=None):
-        """Runs `starling`; its standard output, or the whole result where `check` is off."""
-        environment = dict(
+    @property
+    def environment(self):
+        """Of the admin's shell."""
+        return dict(
             os.environ, STARLING_CONFIG=str(self.directory / "admin" / "config.yaml"),
             STARLING_PASSPHRASE_FILE=str(self.passphrase), NO_COLOR="1")
+
+    def cli(self, *arguments, check=True, stdin=None, clock=None):
+        """Runs `starling`; its standard output, or the whole result where `check` is off."""
         done = subprocess.run(
             [*(clock.wrapper if clock else []), str(binaries() / "starling"), *map(str, arguments)], capture_output=True, text=True,
-            env=environment, input=stdin)
+            env=self.environment, input=stdin)
         if check and done.returncode != 0:
             raise RuntimeError(
                 f"starling {' '.join(map(str, arguments))}: exit {done.returncode}: "

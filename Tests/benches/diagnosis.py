@@ -1,0 +1,90 @@
+"""`doctor`, the dashboard and a scrape, with standalone peers in one slice."""
+
+import contextlib
+import http.client
+import json
+import os
+import statistics
+import threading
+import time
+import urllib.parse
+
+from lab import browser, clusters, demo
+
+from .gossip import processor_ticks
+
+
+def milliseconds(action):
+    began = time.monotonic()
+    action()
+    return round((time.monotonic() - began) * 1e3, 1)
+
+
+def manifest(lab, ttl):
+    return demo.manifest(lab.clusters, f"{ttl}s").replace("maxClusters: 16", "maxClusters: 64")
+
+
+def form(lab, options):
+    lab.cli("init", "--name", "bench", "--no-passphrase", "--out", lab.directory / "admin")
+    peers = [lab.cluster(f"c{number:02}") for number in range(options.peers)]
+    for number in range(options.services):
+        peers[number % len(peers)].export("shop", f"service-{number}", 514, [f"10.100.0.{number % 250 + 2}"], "blue", "UDP")
+    for peer in peers:
+        peer.start((lab if peer is peers[0] else peers[0]).cli("token", "create", "--cluster", peer.name).strip())
+        peer.wait_joined()
+    peers[0].cli("apply", "-f", "-", "--wait", "--wait-timeout", "120s", stdin=manifest(lab, 2))
+    return peers[0]
+
+
+def view(url, stop):
+    """Polls as the page does. Five browsers would take the processors from the peers."""
+    parts, revision = urllib.parse.urlsplit(url), 0
+    with contextlib.closing(http.client.HTTPConnection(parts.netloc)) as connection:
+        while not stop.is_set():
+            connection.request("GET", f"{parts.path}data?since={revision}")
+            revision = json.load(connection.getresponse())["revision"]
+
+
+def processor_percent(peer, seconds=20):
+    before = processor_ticks([peer.process])
+    time.sleep(seconds)
+    return round((processor_ticks([peer.process]) - before) / os.sysconf("SC_CLK_TCK") / seconds * 100, 2)
+
+
+def page_figures(lab, peer):
+    result = {"peer_cpu_percent_without_viewers": processor_percent(peer)}
+    with contextlib.closing(browser.Browser(lab)) as page:
+        url, stop = browser.dashboard(peer), threading.Event()
+        page.open(url)
+        page.wait("shown", " of ")
+        result["page_with_data_ms"] = round(page.evaluate("performance.now()"))
+        page.wait("checked", "answered")
+        result["first_paint_ms"] = round(page.evaluate("performance.getEntriesByName('first-contentful-paint')[0].startTime"))
+        viewers = [threading.Thread(target=view, args=(url, stop), daemon=True) for _ in range(4)]
+        for viewer in viewers:
+            viewer.start()
+        result["peer_cpu_percent_with_five_viewers"] = processor_percent(peer)
+        delays = []
+        for ttl in range(3, 8):
+            path = lab.directory / "signed.yaml"
+            peer.cli("sign", "-f", "-", "--out", path, "-m", f"change {ttl}", stdin=manifest(lab, ttl))
+            delays.append(milliseconds(lambda: (
+                peer.api("/v1/changesets", demo.signed_bytes(path)), page.wait("changes", f"change {ttl}"))))
+            page.wait("changes", f"change {ttl}{len(lab.clusters)} of")
+        stop.set()
+        for viewer in viewers:
+            viewer.join()
+    return result | {"change_visible_ms": delays}
+
+
+def main(options):
+    with clusters.Lab() as lab:
+        peer = form(lab, options)
+        result = {"peers": options.peers, "services": len(peer.api("/v1/services"))} | page_figures(lab, peer)
+        runs = []
+        times = [milliseconds(lambda: runs.append(peer.cli("doctor", check=False))) for _ in range(options.runs)]
+        scrapes = [milliseconds(lambda: peer.metric("starling_slices")) for _ in range(20)]
+        return result | {
+            "doctor_runs": len(runs), "doctor_median_ms": statistics.median(times), "doctor_slowest_ms": max(times),
+            "scrape_median_ms": statistics.median(scrapes), "scrape_slowest_ms": max(scrapes),
+            "failed": [run.stdout + run.stderr for run in runs if run.returncode]}
