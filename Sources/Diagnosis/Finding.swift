@@ -67,7 +67,7 @@ public struct Finding: Codable, Hashable, Sendable {
 }
 
 extension [Finding] {
-  /// At most 16 findings of each code, so that a thousand broken services hide no other problem.
+  /// The first 16 findings of each code, so that a thousand broken services hide no other problem.
   public var bounded: [Finding] {
     Dictionary(grouping: self, by: \.code).sorted { $0.key < $1.key }.prefix(64).flatMap { _, all in
       var shown = Array(all.prefix(16))

@@ -45,12 +45,13 @@ public enum SliceDiagnosis {
           Finding(.gatewayDown, "slice/\(slice.name)", "this cluster has published no gateway"))
       }
       if let cidr = slice.network?.cidr,
-        let overlap = view.clusters[cluster]?.info?.ranges.overlap(with: cidr)
+        let ranges = view.clusters[cluster]?.info?.ranges,
+        let overlap = (ranges.all + ranges.hosts).first(where: cidr.overlaps)
       {
         out.append(
           Finding(
             .rangeOverlap, "slice/\(slice.name)",
-            "\(cidr) overlaps \(overlap.range) (\(overlap.use))", arguments: [slice.name]))
+            "\(cidr) overlaps \(overlap)", arguments: [slice.name]))
       }
       for problem in slice.problems
       where problem.path.hasPrefix("slice/\(slice.name)/export/\(cluster)/") {

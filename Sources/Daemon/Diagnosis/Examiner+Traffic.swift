@@ -23,7 +23,9 @@ extension Examiner {
     async let names = nameServers.prefix(1).concurrentMap {
       await Prober().zone(at: [$0]).between(cluster, cluster)
     }
-    let results = await paths.prefix(256).concurrentMap { slice, other, gateway -> [ProbeResult] in
+    // By index: with the path as its parameter, the code that Swift 6.3.1 made of this closure crashed.
+    let results = await paths.indices.prefix(256).concurrentMap { index -> [ProbeResult] in
+      let (slice, other, gateway) = paths[index]
       let isUp = tunnels.contains {
         $0.slice == slice && $0.cluster == other && $0.state == .established
       }

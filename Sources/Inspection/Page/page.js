@@ -154,7 +154,8 @@ function render() {
   const count = (title, number) => toned(number ? "error" : "", ` · ${title}: ${number}`);
   show("where", `${data.status.clusterSet?.name}, seen from ${data.status.cluster}`);
   show("summary", `Clusters: ${states.length}`, count("unreachable", states.filter(state => state === "unreachable").length),
-    count("tunnels down", down.size), count("services without a usable endpoint", services()), count("conflicts", data.conflicts.length));
+    count("tunnels down", down.size), count("services without a usable endpoint", services()), count("conflicts", data.conflicts.length),
+    data.doctor ? count("findings", data.doctor.findings.length) : []);
   findings();
   clusters();
   changes();

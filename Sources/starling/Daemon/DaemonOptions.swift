@@ -16,6 +16,7 @@ struct DaemonOptions: ParsableArguments {
   @Option(help: help("api.maximumConnections")) var apiMaximumConnections: String?
   @Option(help: help("api.pushesPerMinute")) var apiPushesPerMinute: String?
   @Option(help: help("metrics.listen")) var metricsListen: String?
+  @Option(help: help("traces.url")) var tracesUrl: String?
   @Option(help: help("log.level")) var logLevel: String?
   @Option(help: help("log.format")) var logFormat: String?
   @Option(help: help("platform")) var platform: String?
@@ -58,6 +59,7 @@ struct DaemonOptions: ParsableArguments {
       "api.listen": apiListen, "api.unixSocket": apiUnixSocket,
       "api.maximumConnections": apiMaximumConnections,
       "api.pushesPerMinute": apiPushesPerMinute, "metrics.listen": metricsListen,
+      "traces.url": tracesUrl,
       "log.level": logLevel, "log.format": logFormat, "platform": platform,
       "standalone.services": standaloneServices,
       "standalone.dns.listen": joined(standaloneDnsListen),
