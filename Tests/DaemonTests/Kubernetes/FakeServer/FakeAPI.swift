@@ -194,7 +194,10 @@ struct FakeAPI {
       return .response(isNew ? 201 : 200, object.json, retryAfter: nil)
     case "application/merge-patch+json":
       return .response(
-        200, try store.mergePatch(json, place.id, manager: query["fieldManager"] ?? "").json,
+        200,
+        try store.mergePatch(
+          json, place.id, subresource: place.subresource, manager: query["fieldManager"] ?? ""
+        ).json,
         retryAfter: nil)
     default:
       throw FakeStore.refusal(415, "UnsupportedMediaType", request.contentType ?? "")

@@ -155,7 +155,7 @@ struct FakeStore {
   }
 
   mutating func mergePatch(
-    _ patch: JSON, _ id: ObjectID, manager: String
+    _ patch: JSON, _ id: ObjectID, subresource: String = "", manager: String
   ) throws(APIFailure) -> KubernetesObject {
     guard var entry = entries[id.type]?[id.key] else { throw notFound(id) }
     if let version = patch.at("metadata", "resourceVersion")?.string,
@@ -164,8 +164,8 @@ struct FakeStore {
       throw stale(id)
     }
     let merged = Self.merged(entry.object.json, patch)
-    let next = Self.keeping(merged, over: entry.object.json, id.type, "")
-    own(&entry, from: entry.object.json, to: next, by: "\(manager):", id.type)
+    let next = Self.keeping(merged, over: entry.object.json, id.type, subresource)
+    own(&entry, from: entry.object.json, to: next, by: "\(manager):\(subresource)", id.type)
     entry.object.json = next
     return try put(entry, id.type, isNew: false)
   }
