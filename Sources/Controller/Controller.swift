@@ -126,7 +126,8 @@ public struct Controller: Sendable {
       names: table(local), gatewayWrites: gatewayWrites(local, now: milliseconds),
       exportWrites: exports.writes, endpoints: exports.endpoints, refusals: exports.refusals,
       gateway: gateway, waiting: waiting)
-    if local.replicas != nil { findUnready(&decision, now: milliseconds) }
+    // A Kubernetes cluster that is alone in its slices runs no gateway.
+    if local.replicas?.isEmpty == false { findUnready(&decision, now: milliseconds) }
     return decision
   }
 

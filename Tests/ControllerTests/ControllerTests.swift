@@ -173,6 +173,13 @@ import Testing
     #expect(world.pass(now: 4_003).unready.isEmpty)
   }
 
+  @Test func aClusterThatNeedsNoGatewayWaitsForNone() throws {
+    var world = try World()
+    world.local.replicas = []
+    world.controller.reach(heard: ["a"], tunnels: [:])
+    #expect(world.pass(now: 1_000).unready.isEmpty)
+  }
+
   @Test func onlyWorkloadsOfASliceResolveItsNames() throws {
     var world = try World()
     world.controller.reach(heard: ["a", "b", "c"], tunnels: [:])
