@@ -51,7 +51,7 @@ struct Cure {
     case .namespaceNotInSlice: "Add the namespace to the slice."
     case .exportRefused: "Correct the export, or the slice's `exports`."
     case .exportConflict: "Give the service the same definition in all clusters."
-    case .noReadyEndpoints: "Start the application, or end its export."
+    case .noReadyEndpoints: "Check the readiness of its Pods, or `ready` in the services file."
     case .endpointUnreachable:
       "Start the application, or correct its address and `targetPort` in the services file."
     case .servicesFileInvalid: "Correct the file. Its last valid content stays in force."

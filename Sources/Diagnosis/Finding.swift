@@ -67,6 +67,17 @@ public struct Finding: Codable, Hashable, Sendable {
 }
 
 extension [Finding] {
+  /// The findings of one cluster without those that another one explains: their cure would change a manifest in vain.
+  public var withoutConsequences: [Finding] {
+    let consequences: [FindingCode: FindingCode] = [
+      .capabilityMissing: .sliceNotServed, .packetRulesMissing: .sliceNotServed,
+      .routeConflict: .rangeOverlap,
+    ]
+    let hidden = Set(
+      compactMap { FindingCode(rawValue: $0.code).flatMap { consequences[$0]?.rawValue } })
+    return filter { !hidden.contains($0.code) }
+  }
+
   /// The first 16 findings of each code, so that a thousand broken services hide no other problem.
   public var bounded: [Finding] {
     Dictionary(grouping: self, by: \.code).sorted { $0.key < $1.key }.prefix(64).flatMap { _, all in

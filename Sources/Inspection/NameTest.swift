@@ -97,7 +97,7 @@ package struct NameTest {
           outcome, "\(place) reaches the service over \(result.check.uppercased())", result.detail,
           outcome == .skipped
             ? "Test it with the application's own client."
-            : "Check that the application listens, and that the client's namespace is in the slice."
+            : "If no finding follows, check that the application listens, and that the client's namespace is in the slice."
         )
       }
     }
@@ -132,7 +132,8 @@ package struct NameTest {
           ? $0.object == service : target?.clusters.contains($0.cluster) == true)
     }.map {
       APIExplainStep(
-        title: "\($0.code) in \($0.cluster)", outcome: .failed, detail: $0.message,
+        title: "\($0.code) in \($0.cluster)", outcome: .failed,
+        detail: "\($0.object): \($0.message)",
         fix: $0.command.isEmpty ? $0.advice : $0.command)
     }
   }

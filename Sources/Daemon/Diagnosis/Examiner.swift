@@ -69,11 +69,7 @@ struct Examiner: Sendable {
     let slices = SliceDiagnosis.own(
       await view(), cluster: cluster, refusals: await platform.refusals())
     let all = await process() + gateways(platform) + host + names + slices
-    // Then no slice is served, and no manifest is at fault.
-    let isUnable = all.contains {
-      [.capabilityMissing, .packetRulesMissing].contains(FindingCode(rawValue: $0.code))
-    }
-    return all.filter { !isUnable || $0.code != FindingCode.sliceNotServed.rawValue }
+    return all.withoutConsequences
   }
 
   private func inputChains() async -> [String] {

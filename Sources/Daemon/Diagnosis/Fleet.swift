@@ -129,7 +129,8 @@ final class Fleet: Sendable {
       members, askedAt: askedAt, clockTolerance: examiner.configuration.clockWarnOffset.milliseconds
     )
     let state = try? await engine.read { peer in
-      let edits = peer.state.conflicts().map {
+      // Peers settle the conflicts of their own registers.
+      let edits = peer.state.conflicts().filter { $0.scope == .clusterset }.map {
         Finding(.editConflict, $0.path, "it has \($0.values.count) concurrent values")
       }
       let alarms = peer.state.alarms.map {

@@ -198,7 +198,12 @@ final class KubernetesPlatform: Platform {
   }
   var lostGateways: [String] { state.withLock { $0.tunnels.lost } }
   func refusals() async -> [ServiceExportReconciler.Refusal] {
-    await state.withLock { $0.planner }?.exportRefusals ?? []
+    let (planner, watch) = state.withLock { ($0.planner, $0.watch) }
+    let objects = await watch?.objects
+    // Exports end with their namespace, and that is not a problem.
+    return await (planner?.exportRefusals ?? []).filter {
+      objects?[ObjectID(.namespaces, ObjectKey(name: $0.service.namespace))]?.isTerminating != true
+    }
   }
 
   // MARK: What asks for a pass

@@ -153,7 +153,7 @@ function render() {
   const down = new Set(data.activity.flatMap(({cluster, down}) => down.map(other => [cluster, other].sort().join())));
   const count = (title, number) => toned(number ? "error" : "", ` · ${title}: ${number}`);
   show("where", `${data.status.clusterSet?.name}, seen from ${data.status.cluster}`);
-  show("summary", `Clusters: ${states.length}`, count("unreachable", states.filter(state => state === "unreachable").length),
+  show("summary", `Clusters: ${states.length}`, count("peers unreachable", states.filter(state => state === "unreachable").length),
     count("tunnels down", down.size), count("services without a usable endpoint", services()), count("conflicts", data.conflicts.length),
     data.doctor ? count("findings", data.doctor.findings.length) : []);
   findings();
