@@ -65,7 +65,7 @@ def page_figures(lab, peer):
             viewer.start()
         result["peer_cpu_percent_with_five_viewers"] = processor_percent(peer)
         delays = []
-        for ttl in range(3, 8):
+        for ttl in (3, 4, 5, 1, 2):
             path = lab.directory / "signed.yaml"
             peer.cli("sign", "-f", "-", "--out", path, "-m", f"change {ttl}", stdin=manifest(lab, ttl))
             delays.append(milliseconds(lambda: (
