@@ -16,9 +16,12 @@ extension Peer {
     let peers = admitted.values.filter { $0.cluster == configuration.cluster }
     let published = state.value(name.path, scope: name.scope).flatMap { try? ClusterInfo($0) }
     record.ranges.hosts = networks ?? published?.ranges.hosts ?? record.ranges.hosts
+    // A peer that has not synced may lack the grant of another. Without its CA in the record, that one is locked out.
+    let listed = recovery == nil ? [] : published?.peers.map(\.key) ?? []
+    let unknown = listed.filter { state.grants(of: $0).isEmpty }
     let value = ClusterRecordReconciler.desired(
       published, own: record,
-      admitted: Set(peers.map(\.key))
+      admitted: Set(peers.map(\.key) + unknown)
     ).value
     guard wanted[name] != .some(value) || state.value(name.path, scope: name.scope) != value else {
       return
