@@ -53,7 +53,7 @@ public struct ChangePlan: Hashable, Sendable {
   public var changes: [PlanChange] { slices.flatMap(\.changes) }
   public var notes: [String] { slices.flatMap(\.notes) }
 
-  /// Whether it removes a member or a namespace, changes addresses or links, or changes who may connect or export.
+  /// Whether it removes a member or a namespace, or changes addresses, links, `isolation` or `exports`.
   var endsTraffic: Bool {
     func items(_ list: String?) -> Set<Substring> {
       Set((list ?? "").split(whereSeparator: "[], ".contains))
