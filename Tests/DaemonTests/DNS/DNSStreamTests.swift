@@ -26,7 +26,7 @@ import Testing
   func start(_ server: DNSServer) async throws -> Int {
     server.serve(NamingTable())
     while true {
-      let port = UInt16.random(in: 20_000..<60_000)
+      let port = UInt16(try KubernetesLab.freePort())
       do {
         try await server.start([IPEndpoint(IPAddress(v4: 0x7f00_0001), port: port)])
         return Int(port)

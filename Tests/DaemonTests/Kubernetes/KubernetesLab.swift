@@ -83,7 +83,7 @@ final class KubernetesLab: Sendable {
         guard made.isSuccess else { throw made.failure }
       }
       if fake == nil { try await Self.makeServiceAccount(in: namespace, api) }
-      let dns = "127.0.0.1:\(try await Self.freePort())"
+      let dns = "127.0.0.1:\(try Self.freePort())"
       let host = try Self.host(
         try await Self.configuration(
           directory, kubeconfig, namespace,
@@ -111,7 +111,7 @@ final class KubernetesLab: Sendable {
     try DaemonConfiguration(
       ConfigurationLoader(
         flags: [
-          "dataDir": directory.path, "listen": "127.0.0.1:\(try await freePort())",
+          "dataDir": directory.path, "listen": "127.0.0.1:\(try freePort())",
           "api.listen": "", "metrics.listen": "", "gateway.listen": "",
           "api.unixSocket": directory.file("api.sock"), "platform": "kubernetes",
           "kubernetes.kubeconfig": kubeconfig, "kubernetes.consent": "all",
@@ -154,20 +154,16 @@ final class KubernetesLab: Sendable {
 
   /// Free for TCP and UDP, and below what the kernel gives to outgoing connections: a port of that
   /// range may be taken by the time that it is used.
-  static func freePort() async throws -> Int {
-    let group = MultiThreadedEventLoopGroup.singleton
+  ///
+  /// It reads the kernel's tables instead of binding: a process that another test starts could inherit the socket.
+  static func freePort() throws -> Int {
+    let tables = ["tcp", "tcp6", "udp", "udp6"].compactMap {
+      try? FileHandle(forReadingAtPath: "/proc/net/\($0)")?.readToEnd()
+    }
     for _ in 0..<1_000 {
       let port = 20_000 + nextPort.wrappingAdd(1, ordering: .relaxed).newValue % 12_000
-      guard
-        let stream = try? await ServerBootstrap(group: group)
-          .bind(host: "127.0.0.1", port: port).get()
-      else { continue }
-      let datagrams = try? await DatagramBootstrap(group: group)
-        .bind(host: "127.0.0.1", port: port).get()
-      try await stream.close()
-      guard let datagrams else { continue }
-      try await datagrams.close()
-      return port
+      let entry = Data(String(format: ":%04X ", port).utf8)
+      if tables.allSatisfy({ $0.range(of: entry) == nil }) { return port }
     }
     throw CancellationError()
   }

@@ -44,7 +44,7 @@ import Testing
       let expected = try GatewayWires.resolve(name("web", lab), at: lab.clusters[1].dns)
       try #require(expected.count == 1)
       await lab.leave()
-      let dns = try #require(IPEndpoint("127.0.0.1:\(try await KubernetesLab.freePort())"))
+      let dns = try #require(IPEndpoint("127.0.0.1:\(try KubernetesLab.freePort())"))
       let standby = Task {
         try await StandbyNameServer.run(
           at: dns, zones: [],
@@ -68,7 +68,7 @@ import Testing
     try await KubernetesLab.with(servers) { lab in
       try await exportFromFirst("web", lab)
       let first = lab.clusters[1]
-      let dns = "127.0.0.1:\(try await KubernetesLab.freePort())"
+      let dns = "127.0.0.1:\(try KubernetesLab.freePort())"
       let directory = TemporaryDirectory()
       let configuration = try await lab.configuration(
         of: 1, in: directory, flags: ["kubernetes.dns.listen": dns])

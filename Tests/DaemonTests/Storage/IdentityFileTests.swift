@@ -25,7 +25,7 @@ struct IdentityFileTests {
   private func configuration() async throws -> DaemonConfiguration {
     try DaemonConfiguration(
       ConfigurationLoader(flags: [
-        "dataDir": directory.path, "listen": "127.0.0.1:\(try await KubernetesLab.freePort())",
+        "dataDir": directory.path, "listen": "127.0.0.1:\(try KubernetesLab.freePort())",
       ]))
   }
 
