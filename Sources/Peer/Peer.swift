@@ -157,9 +157,7 @@ public struct Peer: Sendable {
     }
     followState(now: now, effects: &effects)
     followJoining(now: now, effects: &effects)
-    let wasRecovering = recovery != nil
     endRecovery(effects: &effects)
-    if wasRecovering, recovery == nil { recordIsDue = true }
   }
 
   private mutating func start(now: Now, effects: inout [Effect]) {

@@ -4,6 +4,10 @@ internal import Replication
 internal import Slices
 
 extension Peer {
+  private var recordName: RegisterName {
+    RegisterName(scope: .clusterset, path: SlicePath.clusterInfo(configuration.cluster).text)
+  }
+
   /// Wants the cluster's record with this peer in it, even if other peers of the cluster overwrite it.
   ///
   /// A peer that joins a known cluster receives its record along with its admission; to write
@@ -11,17 +15,17 @@ extension Peer {
   mutating func keepRecord(now: Now, effects: inout [Effect]) {
     recordIsDue = false
     guard var record, admitted[id] != nil else { return }
-    let name = RegisterName(
-      scope: .clusterset, path: SlicePath.clusterInfo(configuration.cluster).text)
+    let name = recordName
     let peers = admitted.values.filter { $0.cluster == configuration.cluster }
     let published = state.value(name.path, scope: name.scope).flatMap { try? ClusterInfo($0) }
     record.ranges.hosts = networks ?? published?.ranges.hosts ?? record.ranges.hosts
-    // A peer that has not synced may lack the grant of another. Without its CA in the record, that one is locked out.
-    let listed = recovery == nil ? [] : published?.peers.map(\.key) ?? []
-    let unknown = listed.filter { state.grants(of: $0).isEmpty }
+    // The record may arrive before the grant of a peer in it. Such entries stay, but take no admitted peer's place.
+    let keys = Set(peers.map(\.key))
+    let unknown = (published?.peers.map(\.key) ?? [])
+      .filter { !keys.contains($0) && state.grants(of: $0).isEmpty }
+      .prefix(max(0, ClusterInfo.peerLimit - keys.count))
     let value = ClusterRecordReconciler.desired(
-      published, own: record,
-      admitted: Set(peers.map(\.key) + unknown)
+      published, own: record, admitted: keys.union(unknown)
     ).value
     guard wanted[name] != .some(value) || state.value(name.path, scope: name.scope) != value else {
       return
@@ -38,6 +42,8 @@ extension Peer {
     guard let grant = ownGrant else { return }
     var byScope: [Scope: [(path: String, value: Value?)]] = [:]
     for (name, value) in wanted.sorted(by: { $0.key < $1.key }) {
+      // A record that was merged with an older one would drop the peers that were added since.
+      if recordIsDue, record != nil, name == recordName { continue }
       guard mayWrite(name.scope), knowsOwnWrites(name.scope),
         state.value(name.path, scope: name.scope) != value
       else {

@@ -100,6 +100,24 @@ private struct BarePeer {
     #expect(bare.stored == 0)
   }
 
+  @Test func aPeerWhoseGrantHasNotArrivedStaysInTheRecord() throws {
+    var bare = BarePeer()
+    let unknown = bare.set.addCluster(4).signer.publicKey
+    let foreign = bare.others[0].signer.publicKey
+    let key = bare.peer.configuration.signer.publicKey
+    func record(_ keys: PublicKey...) -> ClusterInfo {
+      ClusterInfo(certificateAuthority: [1], peers: keys.map { .init(key: $0, addresses: []) })
+    }
+    let path = "cluster/c1/info"
+    bare.handle(
+      .publish([
+        LocalRegister(scope: .clusterset, path: path, value: record(unknown, foreign).value)
+      ]))
+    bare.handle(.record(record(key)))
+    let kept = try ClusterInfo(try #require(bare.peer.state.value(path)))
+    #expect(Set(kept.peers.map(\.key)) == [key, unknown])
+  }
+
   /// After a change of a cluster's record a peer looks through all peers, so one cluster may not cause that
   /// thousands of times.
   @Test func recordsThatKeepChangingAreFollowedAtAPace() throws {

@@ -61,12 +61,12 @@ extension PeerEngine {
     return bound.value.peer.membership.state(of: node).isPresent
   }
 
-  /// A member whose cluster's record is not known here is unknown on a stream, though its datagrams
+  /// A member that is missing from its cluster's record, as known here, is unknown on a stream, though its datagrams
   /// are heard: so is a peer that lost its state and comes back by its key. It answers an
   /// introduction with the record.
   func introduceToUnvouched(_ node: NodeID) {
     let now = SystemClock.now.instant
-    guard trust.withLock({ $0[node].map { $0.authority == nil } }) == true,
+    guard trust.withLock({ $0[node]?.isListed }) == false,
       now >= bound.value.nextIntroduction, let address = addresses(of: node).first
     else { return }
     bound.value.nextIntroduction = now + Self.introductionInterval

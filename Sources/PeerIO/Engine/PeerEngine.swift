@@ -49,6 +49,8 @@ package final class PeerEngine: Sendable {
     var cluster: String
     var addresses: [String]
     var authority: [UInt8]?
+    /// Whether its cluster's record has it. If not, `authority` may be that of another peer.
+    var isListed: Bool
   }
 
   /// What lives on the loop.
@@ -340,9 +342,11 @@ package final class PeerEngine: Sendable {
     var next: [NodeID: TrustedPeer] = [:]
     for admitted in peer.admitted.values {
       let info = peer.state.value(SlicePath.clusterInfo(admitted.cluster).text)
+        .flatMap { try? ClusterInfo($0) }
       next[admitted.id] = TrustedPeer(
         key: admitted.key, cluster: admitted.cluster, addresses: admitted.addresses,
-        authority: info.flatMap { try? ClusterInfo($0) }?.certificateAuthority(of: admitted.key))
+        authority: info?.certificateAuthority(of: admitted.key),
+        isListed: info?.peers.contains { $0.key == admitted.key } ?? false)
     }
     let wasMember = trust.withLock { trust in
       defer { trust = next }
