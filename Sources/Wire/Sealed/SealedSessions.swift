@@ -241,11 +241,12 @@ extension SealedSessions {
   mutating func sendQueue(
     of index: Int, at source: IPEndpoint, into out: inout [OutgoingDatagram]
   ) {
-    let queue = peers[index].queue
-    peers[index].queue = []
-    peers[index].helloDelay = SealedLimits.firstHelloDelay
-    peers[index].nextHello = .zero
-    let id = peers[index].id
+    var peer = peers[index]
+    let (id, queue) = (peer.id, peer.queue)
+    peer.queue = []
+    peer.helloDelay = SealedLimits.firstHelloDelay
+    peer.nextHello = .zero
+    peers[index] = peer
     waiting.removeAll { $0 == id }
     for entry in queue {
       queuedBytes -= entry.message.count
