@@ -153,6 +153,7 @@ let package = Package(
     core(
       "Peer", ["Base", "Membership", "Replication", "SetReconciliation", "Slices"], computes: true),
     core("Diagnosis", ["Base", "Kubernetes", "Nodes", "Slices"]),
+    core("Migration", ["Base", "Slices"]),
     core("Controller", ["Base", "Naming", "Replication", "Slices", "Tunnel"]),
 
     // What travels between peers: Protobuf messages, framing, sealed datagrams.
@@ -248,8 +249,7 @@ let package = Package(
       "Admin",
       [
         "API", "Base", "CLinux", "Console", "Host", "Identity", "Kubernetes", "KubernetesIO",
-        "Peer",
-        "PeerIO", "Replication", "Slices", "Wire",
+        "Migration", "Peer", "PeerIO", "Replication", "Slices", "Wire",
       ],
       [.product(name: "AsyncHTTPClient", package: "async-http-client")]
         + nio("NIOCore", "NIOHTTP1", "NIOSSL")),
@@ -299,7 +299,7 @@ let package = Package(
       name: "NodeHost", dependencies: ["Base", "CNode", "Nodes"],
       swiftSettings: settings),
     .executableTarget(
-      name: "starling-node", dependencies: ["Base", "NodeHost", "Nodes"],
+      name: "starling-node", dependencies: ["Base", "NodeHost", "Nodes", "Slices"],
       swiftSettings: settings, linkerSettings: nodeExecutable),
     .executableTarget(
       name: "starling-cni", dependencies: ["Base", "NodeHost", "Nodes"],
@@ -338,7 +338,7 @@ let package = Package(
     tests("Membership", ["Base"]),
     tests(
       "Replication", ["Base", "SetReconciliation"], resources: [.copy("Vectors")], computes: true),
-    tests("Slices", ["Base", "Replication"]),
+    tests("Slices", ["Base", "Migration", "Replication"]),
     tests("Naming", ["Base", "Slices"]),
     tests("Controller", ["Base", "Naming", "Replication", "Slices", "Tunnel"]),
     tests("Tunnel", ["Base", "Simulator"], computes: true),
@@ -385,7 +385,9 @@ let package = Package(
 
 // The commands of the CLI wait for people and servers. Optimising them would only make the first build longer.
 for target in package.targets
-where ["Admin", "Inspection", "Installer", "InstallerIO", "starling"].contains(target.name) {
+where ["Admin", "Inspection", "Installer", "InstallerIO", "Migration", "starling"].contains(
+  target.name)
+{
   target.swiftSettings = settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 }
 

@@ -189,12 +189,12 @@ MUTANTS = [
         "        if MUTANT || member.endpointRanges.contains(endpoint.address) {",
     ),
     (
-        "dns: whether a cluster can be reached is not asked", "Sources/Slices/View/EndpointSelection.swift",
+        "dns: whether a cluster can be reached is not asked", "Sources/Slices/Traffic/EndpointSelection.swift",
         "    let reachable = serving.filter { reachability.canReach($0) }",
         "    let reachable = serving.filter { MUTANT || reachability.canReach($0) }",
     ),
     (
-        "dns: an exporter chooses for the clients of others", "Sources/Slices/View/EndpointSelection.swift",
+        "dns: an exporter chooses for the clients of others", "Sources/Slices/Traffic/EndpointSelection.swift",
         "    let affinity = service.export(of: local)?.affinity",
         "    let affinity = MUTANT ? service.exports.compactMap(\\.affinity).first : service.export(of: local)?.affinity",
     ),

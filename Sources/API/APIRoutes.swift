@@ -146,7 +146,7 @@ struct APIRoutes: Sendable {
   /// These wait for other peers, so they stay out of the queue of scans.
   private func addDiagnosis(to v1: RouterGroup<APIContext>) {
     let plain: [(RouterPath, APIDiagnosisRequest)] = [
-      ("doctor", .doctor), ("verify", .verify), ("activity", .activity),
+      ("doctor", .doctor), ("verify", .verify), ("activity", .activity), ("access", .access),
     ]
     for (path, kind) in plain {
       v1.get(path) { request, _ in

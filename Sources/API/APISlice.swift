@@ -115,6 +115,8 @@ public struct APIService: Codable, Hashable, Sendable {
   public var conditions: [APICondition]
   /// Clusters that the slice lets export the service; absent: every member.
   public var allowedExporters: [String]?
+  /// Each serving cluster with its share of this cluster's new connections and the reason: `b 67% (spillover to zone)`.
+  public var traffic: [String]?
 
   public init(
     slice: String, namespace: String, name: String, type: String, ports: [APIServicePort] = [],

@@ -61,6 +61,8 @@ public enum APIDiagnosisRequest: Hashable, Sendable {
   case probe(name: String)
   /// The `Activity` of each cluster that answers.
   case activity
+  /// The `AccessReport` of each cluster that shares a slice with this one.
+  case access
   /// This peer's `Overview`, unless the client has this revision.
   case overview(revision: String)
 }

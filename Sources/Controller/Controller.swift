@@ -40,6 +40,11 @@ public struct Controller: Sendable {
   /// Since when a cluster has no gateway that it should have, milliseconds since 1970.
   private var waitingSince: [GatewayReconciler.Waiting: UInt64] = [:]
   private var names = DNSReconciler()
+  private var capacities: [String: CapacityTracker] = [:]
+  /// Round trips in microseconds, by cluster. They follow only large changes, so that the nearest cluster does not flap.
+  private var roundTrips: [String: Int] = [:]
+  /// The time at which `reach` comes to another result by itself, in milliseconds since 1970.
+  public private(set) var nextMilliseconds: UInt64?
   /// Of the view since names were made; `nil`: everything may have changed.
   private var change: ViewChange?
 
@@ -71,22 +76,54 @@ public struct Controller: Sendable {
     return new
   }
 
-  /// Decides which clusters can be reached.
+  /// Decides which clusters can be reached, and how much they can serve.
   ///
   /// - Parameters:
   ///   - heard: clusters of which this peer hears a member.
   ///   - tunnels: clusters whose tunnel answers its probes, by slice. For a slice without an entry, and for one without
   ///     tunnels, membership decides; otherwise membership alone withdraws nothing.
-  public mutating func reach(heard: Set<String>, tunnels: [String: Set<String>]) {
+  ///   - measured: round trips to clusters.
+  ///   - milliseconds: since 1970.
+  public mutating func reach(
+    heard: Set<String>, tunnels: [String: Set<String>],
+    roundTrips measured: [String: Duration] = [:], now milliseconds: UInt64
+  ) {
+    for (cluster, time) in measured {
+      let new = Int(clamping: time.nanoseconds / 1000)
+      if roundTrips[cluster].map({ abs(new - $0) > max($0 / 3, 5_000) }) ?? true {
+        roundTrips[cluster] = new
+      }
+    }
+    let drains = view.clusters.compactMapValues { $0.admission.drainStep(at: milliseconds) }
+    var deadlines = drains.values.map(\.until)
     self.tunnels = tunnels
     reachability = [:]
     for slice in view.slices(of: cluster) {
       let others = Set(slice.members.map(\.cluster)).subtracting([cluster])
       let answering = slice.network?.overlay == SliceOverlay.none ? nil : tunnels[slice.name]
-      reachability[slice.name] = Reachability(
+      var found = Reachability(
         local: cluster, reachable: others.intersection(answering ?? heard),
-        drained: view.drained, stale: others.subtracting(heard))
+        drained: view.drained.subtracting(drains.keys), stale: others.subtracting(heard))
+      found.draining = drains.mapValues(\.percent)
+      if !slice.traffic.policies.isEmpty {
+        (found.zone, found.region) = view.neighbourhood(of: cluster)
+      }
+      if slice.dns.policy == .nearest
+        || slice.traffic.policies.contains(where: { $0.order.contains(.nearest) })
+      {
+        found.rttMicroseconds = roundTrips
+        deadlines.append(milliseconds + 5_000)
+      }
+      let changed = change.flatMap {
+        $0.slices.contains(slice.name) ? nil : $0.services[slice.name] ?? []
+      }
+      capacities[slice.name, default: CapacityTracker()].update(
+        slice, changed: changed, now: milliseconds)
+      found.capacities = capacities[slice.name]?.capacities ?? [:]
+      reachability[slice.name] = found
     }
+    capacities = capacities.filter { reachability[$0.key] != nil }
+    nextMilliseconds = (deadlines + capacities.values.compactMap(\.nextDeadline)).min()
   }
 
   // MARK: What should be
@@ -215,6 +252,7 @@ public struct Controller: Sendable {
   ) -> [NodeSlice] {
     let known = NodeRouteReconciler.desired(
       view, cluster: cluster, local: services, endpoints: endpoints, allocators: &allocators)
-    return known + inherited.rules(beside: known, services, isConfirmed: isConfirmed)
+    return inherited.filtering(known, isConfirmed: isConfirmed)
+      + inherited.rules(beside: known, services, isConfirmed: isConfirmed)
   }
 }

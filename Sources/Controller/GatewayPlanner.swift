@@ -125,19 +125,28 @@ public struct GatewayPlanner: Sendable {
       guard let leaf = leaves[Place(slice: device.slice, replica: replica)],
         let address = address(device)
       else { return nil }
-      return TunnelSliceConfig(
+      var slice = TunnelSliceConfig(
         slice: device.slice, device: device.device,
         addresses: [.init(address, prefixLength: device.cidr.length)],
         localBlocks: [device.block], qos: TunnelQoS(device.qos), isShared: isShared,
         identity: leaf)
+      if let prefix = device.ipv6Cidr {
+        slice.addresses.append(
+          .init(prefix.embedding(address), prefixLength: prefix.embedding(device.cidr).length))
+        slice.localBlocks.append(prefix.embedding(device.block))
+      }
+      return slice
     }
     out.peers = gateway.tunnels.map { tunnel in
       let remote = Place(slice: tunnel.slice, replica: tunnel.replica)
+      let twin = gateway.devices.first { $0.slice == tunnel.slice }?.ipv6Cidr?.embedding(
+        tunnel.block)
       return TunnelPeerConfig(
         slice: tunnel.slice, cluster: tunnel.cluster, replica: tunnel.replica,
         endpoints: tunnel.endpoints, streams: tunnel.streams, staticKey: tunnel.key,
         certificateAuthority: tunnel.certificateAuthority,
-        spiffeURI: identity(of: remote, in: tunnel.cluster).uri, remoteBlocks: [tunnel.block])
+        spiffeURI: identity(of: remote, in: tunnel.cluster).uri,
+        remoteBlocks: [tunnel.block, twin].compactMap { $0 })
     }
     return out
   }

@@ -5,14 +5,28 @@ public import Slices
 /// They last until another peer confirms the state. Services and workloads that the cluster withdraws leave them at once.
 public struct InheritedRules: Sendable {
   private var slices: [NodeSlice]
+  private var filters: [String: AccessFilter] = [:]
 
   /// Reads what `saved` returned in the previous process. Damaged entries are left out.
   public init(saved: JSON = .null) {
     slices = (saved.array ?? []).compactMap(NodeSlice.init)
+    for slice in slices where slice.access?.isEnforced == true {
+      filters[slice.slice] = slice.access
+    }
   }
 
   /// Returns loaded rules in the form that the next process inherits.
   public static func saved(_ rules: [NodeSlice]) -> JSON { .array(rules.map(\.json)) }
+
+  /// Keeps enforcing in slices whose known state may be older than their access rules.
+  mutating func filtering(_ known: [NodeSlice], isConfirmed: Bool) -> [NodeSlice] {
+    if isConfirmed { filters = [:] }
+    return known.map { slice in
+      var slice = slice
+      if slice.access?.isEnforced != true { slice.access = filters[slice.slice] ?? slice.access }
+      return slice
+    }
+  }
 
   /// Returns the rules to load beside the `known` ones.
   mutating func rules(beside known: [NodeSlice], _ local: LocalServices, isConfirmed: Bool)
@@ -47,6 +61,8 @@ extension NodeSlice {
       "slice": slice, "device": device, "gateway": "\(gatewayAddress)", "cidr": "\(cidr)",
       "block": "\(block)", "node": "\(nodeAddress)",
     ])
+    out["ipv6Cidr"] = ipv6Cidr.map { .string("\($0)") }
+    out["access"] = access?.json
     out["sources"] = .array(sources.map { .string("\($0)") })
     out["endpoints"] = .array(
       endpoints.map {
@@ -79,5 +95,7 @@ extension NodeSlice {
       slice: slice, device: device, gatewayAddress: gateway, cidr: cidr, block: block,
       nodeAddress: node,
       sources: (json["sources"]?.array ?? []).compactMap(address), endpoints: endpoints)
+    ipv6Cidr = IPPrefix(json["ipv6Cidr"]?.string ?? "")
+    access = json["access"].map(AccessFilter.init)
   }
 }

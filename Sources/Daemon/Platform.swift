@@ -11,8 +11,8 @@ protocol Platform: Sendable {
   var view: ClustersetView? { get }
   /// Clusters without a tunnel that should have one.
   var waiting: [GatewayReconciler.Waiting] { get }
-  /// By slice, the clusters that can be reached; `nil`: membership decides.
-  var reachableClusters: [String: Set<String>]? { get }
+  /// By slice, as the last pass decided; `nil` before the first one.
+  var reachability: [String: Reachability]? { get }
   /// One for each gateway of the cluster that says how it is, ascending by replica.
   var gatewayStatuses: [GatewayStatus] { get }
   /// Why the tunnel is missing.
@@ -38,6 +38,9 @@ protocol Platform: Sendable {
   ///
   /// - Parameter isThorough: also contacts endpoints, nodes and the API server.
   func findings(isThorough: Bool) async -> [Finding]
+  /// Reads the counters of the access filters, and names their sources.
+  func access() async -> (counts: AccessCounts, callers: Callers)
+
   func start() async throws
   func stop() async
   /// Reconciles soon, although nothing may have changed but the time.
@@ -60,6 +63,7 @@ struct FailedSlices: Sendable {
 }
 
 extension Platform {
+  var reachableClusters: [String: Set<String>]? { reachability?.mapValues(\.reachable) }
   var gatewayStatuses: [GatewayStatus] { [] }
   var lostGateways: [String] { [] }
   var namingProblem: String? { nil }

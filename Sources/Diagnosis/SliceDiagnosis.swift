@@ -44,6 +44,15 @@ public enum SliceDiagnosis {
         out.append(
           Finding(.gatewayDown, "slice/\(slice.name)", "this cluster has published no gateway"))
       }
+      for exporter in slice.access.mode == .off
+        ? [] : AccessCompiler(slice, cluster: cluster, view).truncated
+      {
+        out.append(
+          Finding(
+            .sliceNotServed, "slice/\(slice.name)",
+            "access rules select too many endpoints of \(exporter); calls to the rest have no rule",
+            arguments: [slice.name]))
+      }
       if let cidr = slice.network?.cidr,
         let ranges = view.clusters[cluster]?.info?.ranges,
         let overlap = (ranges.all + ranges.hosts).first(where: cidr.overlaps)

@@ -27,6 +27,7 @@ struct NodeReporter: Sendable {
     let start = SystemClock.now.instant
     let silent = start + Duration.seconds(NodeStatus.silenceSeconds)
     var next = start + Duration.nanoseconds(Int64.random(in: 0...Self.pause.nanoseconds))
+    var nextCounts = start
     var last: Condition?
     var complaint = ""
     while !Task.isCancelled {
@@ -43,9 +44,13 @@ struct NodeReporter: Sendable {
       else { continue }
       let before = observed.status["conditions"]
       let conditions = [condition].json(over: before, generation: 1, now: now.wallMilliseconds)
-      guard conditions != before else { continue }
+      let hasCounted = status?.access != observed.status["access"] && now.instant >= nextCounts
+      guard conditions != before || hasCounted else { continue }
+      // Counters change all the time: all nodes together write them twice a second at most.
+      nextCounts = now.instant + .milliseconds(500 * (objects[.nodeNetworks]?.count ?? 0))
       next = now.instant + Self.pause
-      let problem = await write(conditions) ?? ""
+      let problem =
+        await write(.object(["conditions": conditions, "access": status?.access])) ?? ""
       if !problem.isEmpty, problem != complaint {
         logger.warning(
           "cannot report node status", metadata: ["node": "\(node)", "error": "\(problem)"])
@@ -54,9 +59,9 @@ struct NodeReporter: Sendable {
     }
   }
 
-  private func write(_ conditions: JSON) async -> String? {
+  private func write(_ status: JSON) async -> String? {
     let object = KubernetesObject(
-      .nodeNetworks, ObjectKey(name: node), ["status": ["conditions": conditions]])
+      .nodeNetworks, ObjectKey(name: node), ["status": status])
     do throws(TransportFailure) {
       let answer = try await transport.send(
         .apply(object, .nodeNetworks, subresource: "status", manager: Self.manager),

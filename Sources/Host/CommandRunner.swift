@@ -2,7 +2,7 @@ internal import Subprocess
 
 /// Runs a program of the system with text on its standard input.
 package enum CommandRunner {
-  static let outputLimit = 1 << 20
+  static let outputLimit = 64 << 20
 
   /// - Returns: its standard output.
   @discardableResult

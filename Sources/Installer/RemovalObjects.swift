@@ -5,7 +5,7 @@ public import Kubernetes
 public enum RemovalObjects {
   /// Everything that a peer makes carries its label.
   public static let made: [ResourceType] = [
-    .services, .endpointSlices, .networkPolicies, .resourceQuotas, .clusterProperties,
+    .services, .endpointSlices, .networkPolicies, .resourceQuotas, .limitRanges, .clusterProperties,
   ]
 
   public static let label = "\(ObjectNames.managedBy)=\(ObjectNames.manager)"

@@ -1,76 +1,66 @@
 public import Base
+internal import Slices
 
-/// Turns KubeSlice objects into manifests and exports, and says what of them has no counterpart.
-///
-/// Pure: it reads documents as YAML or the API has them (`controller.kubeslice.io`,
-/// `networking.kubeslice.io`) and writes none. Lists (`kind: List`) are looked into.
-public struct KubeSliceImport: Sendable {
-  /// The outcome for one object or one field of it.
-  public struct Note: Hashable, Sendable, CustomStringConvertible {
-    public enum Kind: String, Hashable, Sendable {
-      /// It says something else here.
-      case changed
-      /// Nothing here does that.
-      case dropped
-      /// It cannot be taken over as it is.
-      case refused
+extension Conversion {
+  /// Converts objects of `controller.kubeslice.io` and `networking.kubeslice.io`. QoS profiles come first.
+  public init(kubeSlice documents: [Value]) {
+    let objects = Self.objects(documents)
+    let used = Set(objects.compactMap { $0["spec"]?["standardQosProfileName"]?.string })
+    var shared = Shared()
+    for object in objects {
+      let (name, spec, subject) = (Self.name(object), object["spec"] ?? .null, Self.subject(object))
+      switch object["kind"]?.string {
+      case "SliceQoSConfig" where used.contains(name):
+        let profile = qos(spec, "\(subject) spec", isProfile: true)
+        shared.profiles[name] = profile.merging(["profile": .string("qos-\(name)")]) { $1 }
+        addSlice("qos-\(name)", ["overlay": "none", "qos": .map(fields: profile)], subject)
+      case "SliceQoSConfig": note(.dropped, subject, "no slice uses it")
+      case "SliceIpam":
+        shared.subnetSizes[spec["sliceName"]?.string ?? name] = spec["subnetSize"]
+        note(
+          .changed, subject,
+          "its subnetSize goes into the slice; Starling assigns the blocks itself")
+      default: break
+      }
     }
-
-    public var kind: Kind
-    /// `SliceConfig/red spec.vpnConfig.cipher`.
-    public var subject: String
-    public var message: String
-
-    public var description: String { "\(kind.rawValue): \(subject): \(message)" }
+    for object in objects { take(object, shared) }
   }
 
-  /// A service to export: a `ServiceExport` of the MCS API in that cluster.
-  public struct Export: Hashable, Sendable {
-    public var cluster: String
-    public var service: ServiceName
-    public var slice: String
-    public var aliases: [String]
+  /// Settings of slices that stand in other objects.
+  private struct Shared {
+    var profiles: [String: [String: Value]] = [:]
+    var subnetSizes: [String: Value] = [:]
   }
 
-  /// The imported manifests, in the order of the documents.
-  public private(set) var manifests: [SliceManifest] = []
-  public private(set) var exports: [Export] = []
-  public private(set) var notes: [Note] = []
-
-  static let documentLimit = 10_000
-
-  private var profiles: [String: Value] = [:]
-
-  public init(_ documents: [Value]) {
-    let objects = documents.flatMap(Self.objects).prefix(Self.documentLimit)
-    for object in objects where object["kind"]?.string == "SliceQoSConfig" {
-      profiles[Self.name(object)] = object["spec"] ?? .null
-    }
-    for object in objects { take(object) }
-    let used = Set(
-      objects.compactMap { $0["spec"]?["standardQosProfileName"]?.string })
-    for name in profiles.keys.sorted() where !used.contains(name) {
-      note(.dropped, "SliceQoSConfig/\(name)", "no slice uses it")
-    }
+  private static func known(_ names: String, _ below: [String: Value] = [:]) -> Value {
+    .map(fields: below.merging(names.split(separator: " ").map { (String($0), true) }) { $1 })
   }
 
-  private static func objects(_ document: Value) -> [Value] {
-    guard document["kind"]?.string?.hasSuffix("List") == true else { return [document] }
-    return document["items"]?.list ?? []
-  }
+  private static let sliceFields = known(
+    "overlayNetworkDeploymentMode sliceSubnet subnetSize maxClusters sliceType sliceIpamType clusters topologyType "
+      + "hubClusters standardQosProfileName qosProfileDetails rotationInterval renewBefore",
+    [
+      "topology": known("mode hubs"), "vpnConfig": known("cipher"),
+      "sliceGatewayProvider": known(
+        "sliceGatewayType sliceCaType", ["sliceGatewayServiceType": known("cluster type protocol")]),
+      "namespaceIsolationProfile": known(
+        "isolationEnabled",
+        [
+          "applicationNamespaces": known("namespace clusters"),
+          "allowedNamespaces": known("namespace clusters"),
+        ]),
+      "externalGatewayConfig": known("ingress egress nsIngress gatewayType clusters"),
+    ])
 
-  private static func name(_ object: Value) -> String { object["metadata"]?["name"]?.string ?? "" }
-
-  private mutating func note(_ kind: Note.Kind, _ subject: String, _ message: String) {
-    notes.append(Note(kind: kind, subject: subject, message: message))
-  }
-
-  private mutating func take(_ object: Value) {
-    let kind = object["kind"]?.string ?? "?"
-    let subject = "\(kind)/\(Self.name(object))"
-    switch kind {
-    case "SliceConfig": takeSlice(object, subject)
-    case "SliceQoSConfig": break
+  private mutating func take(_ object: Value, _ shared: Shared) {
+    let subject = Self.subject(object)
+    switch object["kind"]?.string {
+    case "SliceConfig": takeSlice(object, subject, shared)
+    case "SliceQoSConfig", "SliceIpam": break
+    case "SliceResourceQuotaConfig":
+      note(
+        .refused, subject,
+        "write its values into the slice's placement.totalQuotas and placement.limits")
     case "ServiceExportConfig": takeExportConfig(object, subject)
     case "ServiceExport": takeExport(object, subject)
     case "Cluster":
@@ -80,7 +70,7 @@ public struct KubeSliceImport: Sendable {
         .dropped, subject,
         "a grant does that: starling grant KEY --capability 'slice:<team>-*'")
     case "VpnKeyRotation", "WorkerSliceConfig", "WorkerSliceGateway", "WorkerServiceImport",
-      "ServiceImport", "Slice", "SliceGateway", "SliceNodeAffinity":
+      "ServiceImport", "Slice", "SliceGateway":
       note(.dropped, subject, "KubeSlice generates this object; Starling generates its own")
     default: note(.refused, subject, "this kind of object has no counterpart in Starling")
     }
@@ -88,7 +78,7 @@ public struct KubeSliceImport: Sendable {
 
   // MARK: Slices
 
-  private mutating func takeSlice(_ object: Value, _ subject: String) {
+  private mutating func takeSlice(_ object: Value, _ subject: String, _ shared: Shared) {
     let spec = object["spec"] ?? .null
     var fields: [String: Value] = [:]
     let mode = spec["overlayNetworkDeploymentMode"]?.string ?? "single-network"
@@ -101,22 +91,30 @@ public struct KubeSliceImport: Sendable {
     }
     if mode != "no-network" { fields["cidr"] = spec["sliceSubnet"] ?? "10.1.0.0/16" }
     fields["maxClusters"] = spec["maxClusters"]
+    if let size = spec["subnetSize"] ?? shared.subnetSizes[Self.name(object)], mode != "no-network"
+    {
+      (fields["subnetSize"], fields["maxClusters"]) = (size, nil)
+      note(.changed, "\(subject) spec.maxClusters", "it follows from subnetSize")
+    }
     fields["topology"] = topology(spec, subject)
     let clusters = (spec["clusters"]?.list ?? []).compactMap(\.string)
     fields["members"] = .list(clusters.map { member($0, spec, clusters) })
     fields["isolation"] = isolation(spec, subject)
-    fields["qos"] = qos(spec, subject)
+    if let name = spec["standardQosProfileName"]?.string, !name.isEmpty {
+      fields["qos"] = shared.profiles[name].map { .map(fields: $0) }
+      if fields["qos"] == nil {
+        note(
+          .refused, "\(subject) spec.standardQosProfileName",
+          "the profile \"\(name)\" is not among the objects")
+      }
+    } else if let details = spec["qosProfileDetails"] {
+      fields["qos"] = .map(
+        fields: qos(details, "\(subject) spec.qosProfileDetails", isProfile: false))
+    }
     fields["rotation"] = rotation(spec, subject)
     noteRest(spec, subject)
-    let document: Value = [
-      "apiVersion": "starling.dev/v1alpha1", "kind": "Slice",
-      "metadata": ["name": .string(Self.name(object))], "spec": .map(fields: fields),
-    ]
-    do throws(ManifestError) {
-      manifests.append(try SliceManifest(document))
-    } catch {
-      for problem in error.errors { note(.refused, subject, problem.description) }
-    }
+    noteUnknown(spec, Self.sliceFields, "\(subject) spec")
+    addSlice(Self.name(object), fields, subject)
   }
 
   private mutating func topology(_ spec: Value, _ subject: String) -> Value? {
@@ -172,28 +170,32 @@ public struct KubeSliceImport: Sendable {
     ])
   }
 
-  private mutating func qos(_ spec: Value, _ subject: String) -> Value? {
-    var details = spec["qosProfileDetails"]
-    if let name = spec["standardQosProfileName"]?.string, !name.isEmpty {
-      details = profiles[name]
-      if details == nil {
-        note(
-          .refused, "\(subject) spec.standardQosProfileName",
-          "the profile \"\(name)\" is not among the objects")
-      }
-    }
-    guard let details else { return nil }
+  /// KubeSlice documents priority 0 as the lowest of a slice, and as the highest of a profile. In Starling 0 is the highest.
+  private mutating func qos(_ details: Value, _ subject: String, isProfile: Bool) -> [String: Value]
+  {
+    noteUnknown(
+      details,
+      Self.known(
+        "queueType tcType priority bandwidthCeilingKbps bandwidthGuaranteedKbps dscpClass"), subject
+    )
     if let queue = details["queueType"]?.string, queue != "HTB" {
-      note(.changed, "\(subject) QoS queueType", "\"\(queue)\" becomes what HTB does")
+      note(.changed, "\(subject).queueType", "\"\(queue)\" becomes what HTB does")
     }
     var fields: [String: Value] = [:]
     fields["ceilingKbps"] = details["bandwidthCeilingKbps"]
     fields["guaranteedKbps"] = details["bandwidthGuaranteedKbps"]
     fields["priority"] = details["priority"]
+    if !isProfile, let priority = details["priority"]?.integer, (0...3).contains(priority) {
+      fields["priority"] = .integer(3 - priority)
+      note(
+        .changed, "\(subject).priority",
+        "\(priority) becomes \(3 - priority), because Starling serves 0 first; check the order of your slices"
+      )
+    }
     if let name = details["dscpClass"]?.string {
       fields["dscp"] = .string(name.lowercased() == "default" ? "CS0" : name)
     }
-    return .map(fields: fields)
+    return fields
   }
 
   /// Days there; here a certificate lives a day by default.
@@ -214,14 +216,16 @@ public struct KubeSliceImport: Sendable {
     }
     for entry in provider?["sliceGatewayServiceType"]?.list ?? []
     where entry["protocol"]?.string == "TCP" {
-      note(.changed, "\(subject) spec.sliceGatewayProvider", "tunnels go over UDP, not TCP")
+      note(
+        .changed, "\(subject) spec.sliceGatewayProvider",
+        "tunnels prefer UDP; set gateway.streamListen for TCP")
     }
     if let cipher = spec["vpnConfig"]?["cipher"]?.string {
       note(
         .changed, "\(subject) spec.vpnConfig.cipher",
         "\(cipher) becomes what both gateways are fastest with, always authenticated")
     }
-    if let type = spec["sliceIpamType"]?.string, type != "Local" {
+    if let type = spec["sliceIpamType"]?.string, type != "Local", type != "Static" {
       note(.changed, "\(subject) spec.sliceIpamType", "each cluster allots inside its own block")
     }
     if spec["renewBefore"] != nil {
@@ -278,6 +282,11 @@ public struct KubeSliceImport: Sendable {
         .refused, subject, "sourceCluster, serviceName, serviceNamespace or sliceName is missing")
       return
     }
+    noteUnknown(
+      spec,
+      Self.known(
+        "sourceCluster serviceNamespace serviceName sliceName slice selector aliases ingressEnabled ports"
+      ), "\(subject) spec")
     let aliases = (spec["aliases"]?.list ?? []).compactMap(\.string)
     for alias in aliases where !NameRules.isDomain(alias) {
       note(.dropped, "\(subject) spec.aliases", "\"\(alias)\" is not a valid name")

@@ -210,3 +210,12 @@ struct HeldScope: Sendable {
 
   func admits(_ cluster: String) -> Bool { clusters?.contains(cluster) ?? true }
 }
+
+extension Peer {
+  /// The shortest round trip to a peer of each cluster, where one was measured.
+  public var clusterRoundTrips: [String: Duration] {
+    Dictionary(
+      admitted.values.compactMap { peer in membership.rtt(to: peer.id).map { (peer.cluster, $0) } },
+      uniquingKeysWith: min)
+  }
+}

@@ -99,6 +99,11 @@ final class TunnelDevice: Sendable {
     for assignment in config.addresses where result >= 0 {
       let (bytes, bits) = (assignment.address.bytes, assignment.address.family.bits)
       result = starling_link_add_address(name, bytes, bytes.count, Int32(bits))
+      // A host without IPv6 takes part in a dual-stack slice with IPv4.
+      if assignment != config.addresses.first, [EACCES, EAFNOSUPPORT, EOPNOTSUPP].contains(-result)
+      {
+        return isChanged
+      }
       isChanged = isChanged || result > 0
       guard result >= 0, let range = IPPrefix(assignment.address, length: assignment.prefixLength)
       else { continue }

@@ -2,6 +2,7 @@ import Base
 import Glibc
 import NodeHost
 import Nodes
+import Slices
 
 /// The agent of one node: one thread, level-triggered. Every change (the document, Pods, gateways
 /// that answer or stop to, another program's change in the kernel) makes one more pass.
@@ -28,6 +29,7 @@ struct NodeAgent: ~Copyable {
   private var refusal = ""
   private var lastProblem = ""
   private var firewallProblem = ""
+  private var accessCounts: JSON?
   /// What the file beside the document says.
   private var reported: NodeStatus?
 
@@ -52,6 +54,7 @@ struct NodeAgent: ~Copyable {
       ticks += 1
       if ticks % Self.ticksPerCheck == 0 {
         isDirty = true
+        countAccess()
         if document?.role == .node { firewallProblem = (try? kernel?.firewallProblem()) ?? "" }
       }
       if isDirty { pass() }
@@ -64,7 +67,7 @@ struct NodeAgent: ~Copyable {
     let path = NodeStatus.path(forDocument: options.document)
     let status = NodeStatus(
       problem: [refusal, lastProblem, firewallProblem].first { !$0.isEmpty } ?? "",
-      unserved: unserved, document: digestInForce)
+      unserved: unserved, document: digestInForce, access: accessCounts)
     let isNew = status != reported
     guard isNew || ticks % Self.ticksPerCheck == 0 else { return }
     do {
@@ -78,6 +81,18 @@ struct NodeAgent: ~Copyable {
       if reported != nil { say("\(error)") }
       reported = nil
     }
+  }
+
+  private mutating func countAccess() {
+    guard var counts = try? kernel?.accessCounts() else { return }
+    var names: [IPAddress: IPAddress] = [:]
+    for link in (try? records.all()) ?? [] {
+      names[link.address] =
+        document?.slices.first { $0.name == link.slice }?.access?.pods[
+          "\(link.namespace)/\(link.pod)"]
+    }
+    counts.renameSources(names)
+    accessCounts = counts.json
   }
 
   private func say(_ text: String) {
@@ -225,6 +240,7 @@ struct NodeAgent: ~Copyable {
       mtu = plan.mtu
       note(plan.unserved)
       try kernel.prepare(plan)
+      try kernel.loadAccess(plan.accessRules)
       try kernel.load(plan.rules, table: "starling", isInside: true)
       if document.role == .node {
         try kernel.load(plan.hostRules, table: "starling-node", isInside: false)

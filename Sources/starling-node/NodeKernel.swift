@@ -2,6 +2,7 @@ import Base
 import Glibc
 import NodeHost
 import Nodes
+import Slices
 
 /// The kernel's side of one node: reads its state, and applies a plan.
 struct NodeKernel {
@@ -9,6 +10,8 @@ struct NodeKernel {
   var namespace: String
   var namespacePath: String
   private var loaded: [String: String] = [:]
+  /// Whether the table of access filters may exist: an earlier process may have left it.
+  private var isFiltering = true
   private var forwarded = ForwardCounters()
 
   init(role: NodeDocument.Role, options: NodeOptions) {
@@ -198,6 +201,24 @@ struct NodeKernel {
     }
     let after = try here { try Command.run(list) }
     loaded[table] = "\(script)\(after)"
+  }
+
+  /// Loads the access filters, or deletes them if `script` is `nil`.
+  mutating func loadAccess(_ script: String?) throws {
+    if let script {
+      try load(script, table: AccessScript.table, isInside: true)
+    } else if isFiltering {
+      _ = try inside { try Command.run(["nft", "-f", "-"], input: AccessScript.removal) }
+    }
+    isFiltering = script != nil
+  }
+
+  func accessCounts() throws -> AccessCounts {
+    guard isFiltering else { return AccessCounts() }
+    return AccessCounts(
+      listing: try inside {
+        try JSON(parsing: Command.run(["nft"] + AccessCounts.listing), limits: .page)
+      })
   }
 
   /// Returns which chain of another program drops the slices' connections, with the fix; `nil` if they pass.

@@ -47,13 +47,14 @@ struct Starling: AsyncParsableCommand {
         name: "Change",
         subcommands: [
           Plan.self, Apply.self, Diff.self, Edit.self, Delete.self, Slice.self, Drain.self,
-          Undrain.self, Import.self, Sign.self,
+          Undrain.self, Label.self, Import.self, Sign.self,
           Cosign.self, Push.self,
         ]),
       CommandGroup(
         name: "Look",
         subcommands: [
           Get.self, Describe.self, Status.self, Members.self, Conflicts.self, Log.self, Top.self,
+          Access.self,
           Dashboard.self,
         ]),
       CommandGroup(

@@ -4,7 +4,8 @@ import Testing
 /// Cores do no IO, and nothing grows too large. `Tests/imports.py` compares each target's imports with the manifest.
 @Suite struct LayeringTests {
   private static let cores: Set<String> = [
-    "Base", "Controller", "Installer", "Kubernetes", "Membership", "Naming", "Nodes", "Peer",
+    "Base", "Controller", "Installer", "Kubernetes", "Membership", "Migration", "Naming", "Nodes",
+    "Peer",
     "Replication",
     "SetReconciliation", "Slices", "Tunnel",
   ]

@@ -80,19 +80,19 @@ import Testing
 
   @Test func tunnelsDecideWhatCanBeReachedOnceGatewaysReport() throws {
     var world = try World()
-    world.controller.reach(heard: ["a", "b", "c"], tunnels: [:])
+    world.controller.reach(heard: ["a", "b", "c"], tunnels: [:], now: 2000)
     #expect(try world.answers() == ["b", "c"])
-    world.controller.reach(heard: ["a", "b", "c"], tunnels: ["blue": ["b"]])
+    world.controller.reach(heard: ["a", "b", "c"], tunnels: ["blue": ["b"]], now: 2000)
     #expect(try world.answers() == ["b"])
     // Membership alone withdraws nothing while the tunnel answers.
-    world.controller.reach(heard: ["a"], tunnels: ["blue": ["b"]])
+    world.controller.reach(heard: ["a"], tunnels: ["blue": ["b"]], now: 2000)
     #expect(try world.answers() == ["b"])
     #expect(world.controller.reachability["blue"]?.stale == ["b", "c"])
   }
 
   @Test func membershipDecidesWithoutTunnels() throws {
     var world = try World(overlay: .none)
-    world.controller.reach(heard: ["a", "c"], tunnels: ["blue": []])
+    world.controller.reach(heard: ["a", "c"], tunnels: ["blue": []], now: 2000)
     #expect(world.controller.reachability["blue"]?.reachable == ["c"])
   }
 
@@ -102,7 +102,7 @@ import Testing
     admission.isDrained = true
     world.set("cluster/b", admission.value)
     world.controller.follow(["cluster/b"], from: world.registers)
-    world.controller.reach(heard: ["a", "b", "c"], tunnels: [:])
+    world.controller.reach(heard: ["a", "b", "c"], tunnels: [:], now: 2000)
     #expect(try world.answers() == ["c"])
   }
 
@@ -151,7 +151,7 @@ import Testing
       LocalGateway(replica: "0", endpoints: [endpoint], key: [UInt8](repeating: 7, count: 32))
     ]
     world.local.replicas = ["0"]
-    world.controller.reach(heard: ["a", "b"], tunnels: ["blue": []])
+    world.controller.reach(heard: ["a", "b"], tunnels: ["blue": []], now: 2000)
     // Others do not know this cluster's gateway yet.
     let first = world.pass(now: 1_000)
     #expect(first.unready == ["blue"])
@@ -167,22 +167,22 @@ import Testing
     world.apply(other.reconcile(own, from: world.registers, now: 4_000).gatewayWrites)
     world.controller.follow(nil, from: world.registers)
     #expect(world.pass(now: 4_001).unready == ["blue"])
-    world.controller.reach(heard: ["a", "b"], tunnels: ["blue": ["b"]])
+    world.controller.reach(heard: ["a", "b"], tunnels: ["blue": ["b"]], now: 2000)
     #expect(world.pass(now: 4_002).unready.isEmpty)
-    world.controller.reach(heard: ["a"], tunnels: ["blue": []])
+    world.controller.reach(heard: ["a"], tunnels: ["blue": []], now: 2000)
     #expect(world.pass(now: 4_003).unready.isEmpty)
   }
 
   @Test func aClusterThatNeedsNoGatewayWaitsForNone() throws {
     var world = try World()
     world.local.replicas = []
-    world.controller.reach(heard: ["a"], tunnels: [:])
+    world.controller.reach(heard: ["a"], tunnels: [:], now: 2000)
     #expect(world.pass(now: 1_000).unready.isEmpty)
   }
 
   @Test func onlyWorkloadsOfASliceResolveItsNames() throws {
     var world = try World()
-    world.controller.reach(heard: ["a", "b", "c"], tunnels: [:])
+    world.controller.reach(heard: ["a", "b", "c"], tunnels: [:], now: 2000)
     world.local.clients = .workloads
     world.local.services = World.services(["192.168.9.1"])
     #expect(try world.answers(to: "192.168.9.2").isEmpty)
@@ -209,7 +209,7 @@ import Testing
   /// Where the slice names the exporters of a service, no cluster uses the endpoints of others, and these learn why.
   @Test func onlyPermittedClustersExport() throws {
     var world = try World()
-    world.controller.reach(heard: ["a", "b", "c"], tunnels: [:])
+    world.controller.reach(heard: ["a", "b", "c"], tunnels: [:], now: 2000)
     #expect(try world.answers() == ["b", "c"])
     world.set("slice/blue/exports", ["rules": [["services": ["shop/*"], "clusters": ["c"]]]])
     world.controller.follow(["slice/blue/exports"], from: world.registers)

@@ -27,7 +27,7 @@ import Testing
     world.set(path, export.value, in: .slice(slice))
     world.set("\(path)/0", shard.value, in: .slice(slice))
     world.controller.follow(nil, from: world.registers)
-    world.controller.reach(heard: ["a", "b", "c", "evil"], tunnels: [:])
+    world.controller.reach(heard: ["a", "b", "c", "evil"], tunnels: [:], now: 2000)
   }
 
   private mutating func answerCount(_ name: String, _ type: UInt16 = RecordType.a) throws -> Int {

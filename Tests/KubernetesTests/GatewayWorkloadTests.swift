@@ -1,7 +1,8 @@
 import Base
-import Kubernetes
 import Slices
 import Testing
+
+@testable import Kubernetes
 
 /// A cluster's namespace for peers, with what a server fills in.
 struct GatewayWorld {
@@ -80,6 +81,16 @@ struct GatewayWorld {
 }
 
 @Suite struct GatewayWorkloadTests {
+  @Test func gatewaysRunOnTheChosenNodes() {
+    let objects = GatewayWorkloads(.init(namespace: "sys")).desired(
+      .init(plans: [0: []], nodeLabels: ["edge": "yes"]))
+    let affinity = objects.first { $0.id.type == .deployments }?.object.spec.at(
+      "template", "spec", "affinity", "nodeAffinity")
+    #expect(
+      affinity?.at("requiredDuringSchedulingIgnoredDuringExecution", "nodeSelectorTerms")
+        == [["matchExpressions": [["key": "edge", "operator": "In", "values": ["yes"]]]]])
+  }
+
   @Test func everythingComesAndGoes() throws {
     var world = GatewayWorld()
     let actions = world.workloads.actions(world.wanted(2), world.objects)

@@ -1,4 +1,5 @@
 import Base
+import Migration
 import Slices
 import Testing
 
@@ -39,10 +40,12 @@ import Testing
   ]
 
   @Test func aSliceWithItsProfile() throws {
-    let found = KubeSliceImport([
+    let found = Conversion(kubeSlice: [
       ["kind": "List", "items": [slice(["standardQosProfileName": "profile1"]), profile]]
     ])
-    let red = try #require(found.manifests.first)
+    #expect(found.manifests.map(\.name) == ["qos-profile1", "red"])
+    let red = try #require(found.manifests.last)
+    #expect(red.qos.profile == "qos-profile1" && found.manifests[0].qos.ceilingKbps == 5120)
     #expect(red.name == "red" && red.network.cidr == IPPrefix("10.1.0.0/16"))
     #expect(red.network.maxClusters == 16 && red.network.overlay == .service)
     #expect(red.members.map(\.cluster) == ["worker-1", "worker-2"])
@@ -62,7 +65,7 @@ import Testing
   }
 
   @Test func whatHasNoCounterpartIsSaid() {
-    let found = KubeSliceImport([
+    let found = Conversion(kubeSlice: [
       slice([
         "overlayNetworkDeploymentMode": "multi-network", "vpnConfig": ["cipher": "AES-128-CBC"],
         "standardQosProfileName": "gone",
@@ -88,12 +91,52 @@ import Testing
       ["qosProfileDetails": ["dscpClass": "AF99"]], ["rotationInterval": 1000],
     ] as [[String: Value]])
   func invalidSlicesAreRefused(_ spec: [String: Value]) {
-    let found = KubeSliceImport([slice(spec)])
+    let found = Conversion(kubeSlice: [slice(spec)])
     #expect(found.manifests.isEmpty && found.notes.contains { $0.kind == .refused })
   }
 
+  @Test func everyDroppedFieldIsReported() throws {
+    let found = Conversion(kubeSlice: [
+      slice([
+        "externalGatewayConfig": [["vpcServiceAccess": ["egress": ["enabled": true]]]],
+        "topologyConfig": "auto",
+        "qosProfileDetails": ["priority": 3, "burst": 1], "sliceIpamType": "Static",
+        "subnetSize": 24,
+      ])
+    ])
+    #expect(
+      found.notes.filter { $0.kind == .dropped }.map {
+        $0.subject.dropFirst("SliceConfig/red spec.".count)
+      }
+        == ["qosProfileDetails.burst", "externalGatewayConfig.vpcServiceAccess", "topologyConfig"])
+    let red = try #require(found.manifests.first)
+    #expect(red.qos.priority == 0 && red.network.layout?.blockLength == 24)
+  }
+
+  @Test func submarinersClustersBecomeOneSlice() {
+    let cluster: Value = [
+      "kind": "Cluster", "spec": ["cluster_id": "east", "global_cidr": ["242.0.0.0/16"]],
+    ]
+    let found = Conversion(submariner: [cluster, cluster], slice: "all", cidr: "10.11.0.0/16")
+    #expect(found.manifests.first?.members.map(\.cluster) == ["east"])
+    #expect(found.notes.contains { $0.subject.hasSuffix("global_cidr") })
+  }
+
+  @Test func ciliumsSharedServicesBecomeExports() {
+    let annotations: [Value] = [
+      ["service.cilium.io/global": "true"],
+      ["io.cilium/global-service": "True", "io.cilium/service-affinity": "remote"],
+      ["service.cilium.io/global": "true", "service.cilium.io/shared": "false"], [:],
+    ]
+    let found = Conversion(
+      cilium: annotations.map {
+        ["kind": "Service", "metadata": ["name": "web", "annotations": $0]]
+      })
+    #expect(found.exports.map(\.affinity?.rawValue) == ["none", "remote"])
+  }
+
   @Test func noNetworkIsOverlayNone() {
-    let found = KubeSliceImport([
+    let found = Conversion(kubeSlice: [
       slice([
         "overlayNetworkDeploymentMode": "no-network", "qosProfileDetails": ["dscpClass": "Default"],
       ])
@@ -103,7 +146,7 @@ import Testing
   }
 
   @Test func exportsBecomeExports() {
-    let found = KubeSliceImport([
+    let found = Conversion(kubeSlice: [
       [
         "kind": "ServiceExportConfig", "metadata": ["name": "x"],
         "spec": [
@@ -142,9 +185,9 @@ import Testing
     ]
     for _ in 0..<500 {
       var value = randomValue(&rng, depth: 5, names: names)
-      _ = KubeSliceImport([value])
+      _ = Conversion(kubeSlice: [value])
       value = slice([names.randomElement(using: &rng) ?? "spec": value])
-      _ = KubeSliceImport([value, ["kind": "SliceConfig", "spec": value]])
+      _ = Conversion(kubeSlice: [value, ["kind": "SliceConfig", "spec": value]])
     }
   }
 }

@@ -4,6 +4,20 @@ import Slices
 import Testing
 
 @Suite struct PlanTests {
+  @Test func slicesFollowTheirQoSProfile() throws {
+    var world = World()
+    var (gold, blue) = (slice("gold", cidr: nil, overlay: .none), slice(members: [member("a")]))
+    blue.qos.profile = "gold"
+    #expect(throws: ManifestError.self) { try world.apply(blue) }
+    try world.apply(gold)
+    try world.apply(blue)
+    var view = world.view
+    gold.qos.ceilingKbps = 500
+    view.update(paths: try world.apply(gold).writes.map(\.path), from: world.table)
+    #expect(view.slices["blue"]?.qos.ceilingKbps == 500)
+    #expect(throws: ManifestError.self) { try SlicePlan(deleting: "gold", from: world.table) }
+  }
+
   @Test func createsThenChangesNothing() throws {
     var world = World()
     let manifest = slice(members: [member("a"), member("b")])

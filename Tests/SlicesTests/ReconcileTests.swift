@@ -67,7 +67,7 @@ import Testing
     try world.apply(slice(members: [member("a")]))
     var allocators: [String: AddressAllocator] = [:]
     var services = try local(250)
-    #expect(export(&world, services, &allocators).writes.count == 1 + 16)
+    #expect(export(&world, services, &allocators).writes.count == 1 + 25)
     #expect(world.view.slices["blue"]?.exports.first?.endpoints.count == 250)
     services.services[0].endpoints[120].ready = false
     #expect(export(&world, services, &allocators).writes.count == 1)

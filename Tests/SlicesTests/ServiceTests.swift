@@ -49,7 +49,7 @@ import Testing
     let service = try #require(ServiceImport(merging: [export("a", created: 2), liar]))
     func clusters(in cluster: String) -> [String] {
       EndpointSelection(
-        service, dns: SliceDNS(),
+        service, in: SliceView(name: "blue"),
         reachability: Reachability(local: cluster, reachable: ["a", "evil"])
       ).clusters
     }
@@ -96,8 +96,10 @@ import Testing
           export.affinity = affinity
           return export
         }))
+    var slice = SliceView(name: "blue")
+    slice.dns = SliceDNS(policy: policy, keepLast: keepLast)
     return EndpointSelection(
-      service, dns: SliceDNS(policy: policy, keepLast: keepLast),
+      service, in: slice,
       reachability: Reachability(
         local: "a", reachable: reachable, drained: drained,
         rttMicroseconds: ["b": 900, "c": 300])

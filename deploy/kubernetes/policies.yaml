@@ -9,10 +9,10 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-      - {apiGroups: [""], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [services, resourcequotas]}
+      - {apiGroups: [""], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [services, resourcequotas, limitranges]}
       - {apiGroups: [discovery.k8s.io], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [endpointslices]}
       - {apiGroups: [networking.k8s.io], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [networkpolicies]}
-      - {apiGroups: [multicluster.x-k8s.io], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [serviceimports]}
+      - {apiGroups: [multicluster.x-k8s.io], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [serviceimports, clusterprofiles, clusterprofiles/status]}
   matchConditions:
     - {name: peer, expression: "request.userInfo.username.matches('^system:serviceaccount:[^:]+:starling$')"}
   variables:
@@ -40,6 +40,12 @@ spec:
       message: a peer changes only objects that it has made
     - expression: "!request.namespace.startsWith('kube-')"
       message: a peer changes nothing in the namespaces of the cluster itself
+    # Readers of an inventory send their credentials to the servers that these name.
+    - expression: >-
+        request.resource.resource != 'clusterprofiles' || request.operation != 'UPDATE'
+        || (object.?status.?accessProviders == oldObject.?status.?accessProviders
+        && object.?status.?credentialProviders == oldObject.?status.?credentialProviders)
+      message: a peer names no access to a cluster
     # With kubernetes.consent=all namespaces need no label: take this rule out.
     - expression: >-
         request.operation == 'DELETE' || request.namespace == variables.home

@@ -14,7 +14,7 @@ metadata: {name: starling}
 rules:
   # Of Nodes and Pods their addresses and labels are kept, for the node agents' configuration.
   - {apiGroups: [""], resources: [namespaces, nodes, pods], verbs: [get, list, watch]}
-  - {apiGroups: [""], resources: [resourcequotas], verbs: [get, list, watch]}
+  - {apiGroups: [""], resources: [resourcequotas, limitranges], verbs: [get, list, watch]}
   - {apiGroups: [networking.k8s.io], resources: [servicecidrs], verbs: [get, list, watch]}
   # Derived Services; those of users are read only by the peer's own rule of touching only its labelled objects.
   - {apiGroups: [""], resources: [services], verbs: [get, list, watch, create, patch, delete]}
@@ -50,13 +50,15 @@ kind: ClusterRole
 metadata: {name: starling-placement}
 rules:
   - {apiGroups: [""], resources: [namespaces], verbs: [patch]}
-  - {apiGroups: [""], resources: [resourcequotas], verbs: [create, patch, delete]}
+  - {apiGroups: [""], resources: [resourcequotas, limitranges], verbs: [create, patch, delete]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: starling, namespace: starling-system}
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, create, update]}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [clusterprofiles], verbs: [get, list, watch, create, patch, delete]}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [clusterprofiles/status], verbs: [patch]}
   # Who the peers are, and no other Secret. It is made here, empty, since RBAC cannot limit `create` to one name.
   - {apiGroups: [""], resources: [secrets], resourceNames: [starling-identity], verbs: [get, patch]}
   # Gateways: the plan of each, and what runs it. Server-side apply names each object, so that even the

@@ -92,7 +92,7 @@ final class ClusterAgent {
     _ peer: Peer, present: Set<String>, endpoints: (ObjectKey) -> Int?, now: Now
   ) -> [LocalRegister] {
     controller.isConfirmed = peer.isConfirmed
-    controller.reach(heard: present, tunnels: [:])
+    controller.reach(heard: present, tunnels: [:], now: now.wallMilliseconds)
     var local = LocalCluster(services: services(endpoints))
     local.gateways = [
       LocalGateway(replica: "0", endpoints: [endpoint], key: [UInt8](repeating: 7, count: 32))

@@ -75,7 +75,8 @@ public enum Tables {
     var table = Table(
       [
         .init("SLICE"), .init("NAMESPACE"), .init("NAME"), .init("TYPE"), .init("PORTS"),
-        .init("EXPORTED BY"), .init("ANSWERS"), .init("NAMES", wide: true),
+        .init("EXPORTED BY"), .init("ANSWERS"), .init("TRAFFIC", wide: true),
+        .init("NAMES", wide: true),
         .init("MAY EXPORT", wide: services.allSatisfy { $0.allowedExporters == nil }),
       ], ifEmpty: "No services are exported.")
     table.rows = services.map { service in
@@ -89,6 +90,7 @@ public enum Tables {
           ? Table.Cell("not exported", .bad) : Table.Cell(exporters.joined(separator: ",")),
         Table.Cell(
           service.answers.joined(separator: ","), service.answers.isEmpty ? .bad : .plain),
+        Table.Cell(service.traffic?.joined(separator: "; ")),
         Table.Cell(service.names.joined(separator: ",")),
         Table.Cell(service.allowedExporters?.joined(separator: ",") ?? "all"),
       ]

@@ -53,7 +53,7 @@ public struct ChangePlan: Hashable, Sendable {
   public var changes: [PlanChange] { slices.flatMap(\.changes) }
   public var notes: [String] { slices.flatMap(\.notes) }
 
-  /// Whether it removes a member or a namespace, or changes addresses, links, `isolation` or `exports`.
+  /// Whether it removes a member or a namespace, or changes addresses, links or policies.
   var endsTraffic: Bool {
     func items(_ list: String?) -> Set<Substring> {
       Set((list ?? "").split(whereSeparator: "[], ".contains))
@@ -63,10 +63,10 @@ public struct ChangePlan: Hashable, Sendable {
     }
     return existing.flatMap(\.changes).contains { change in
       let section = change.path.split(separator: "/").dropFirst(2).first
-      if section == "isolation" || section == "exports" { return true }
+      if ["isolation", "exports", "access", "traffic"].contains(section) { return true }
       return change.kind != .created
         && change.fields.contains { field in
-          ["cidr", "maxClusters", "overlay", "topology", "block"].contains(
+          ["cidr", "ipv6Cidr", "maxClusters", "overlay", "topology", "block"].contains(
             where: field.field.hasPrefix)
             || (field.field == "namespaces" && !items(field.old).isSubset(of: items(field.new)))
         }

@@ -62,6 +62,13 @@ extension Examiner {
     guard platform?.hostSlices != nil, let found = ResolvedService(name, in: await view(), self)
     else { return [] }
     let (port, isUDP) = (found.port?.port ?? 0, found.port?.transport == .udp)
+    let rules = found.slice.access.rules(from: cluster, to: found.service.service)
+    if found.slice.access.mode != .off, rules.allSatisfy({ $0.source.group != nil }) {
+      return [
+        ProbeResult(
+          "tcp", .skipped, "no access rule allows the host itself; run this in a workload")
+      ]
+    }
     if configuration.standalone.dnsClients == "all" {
       return await Prober().request(name, port: port, isUDP: isUDP, at: nameServers)
     }
@@ -101,6 +108,14 @@ extension Examiner {
       out.inForce[change.id.short] = change.inForceAt
     }
     return out
+  }
+
+  func access() async -> AccessReport {
+    let slices = await view().slices(of: cluster).filter { $0.access.mode != .off }
+    let seen = slices.isEmpty ? nil : await platform?.access()
+    return AccessReport(
+      seen?.counts ?? AccessCounts(), callers: seen?.callers ?? [:], slices: slices,
+      cluster: cluster)
   }
 
   private static let shownChanges = 10

@@ -15,10 +15,11 @@ final class Fleet: Sendable {
   let examiner: Examiner
 
   /// A question's body is its name, and the answer is JSON. It has no parameters.
-  private enum Question: String { case report, verify, activity }
+  private enum Question: String { case report, verify, activity, access }
 
   private let ownReport = Throttle<PeerReport>()
   private let ownProbes = Throttle<[ProbeResult]>()
+  private let ownAccess = Throttle<AccessReport>()
   private let allReports = Throttle<DoctorReport>()
   private let allProbes = Throttle<[ProbeResult]>()
   private let allActivity = Throttle<[Activity]>(interval: .milliseconds(200))
@@ -40,6 +41,7 @@ final class Fleet: Sendable {
     case .doctor: return await allReports.run { await self.doctor() }
     case .verify: return await allProbes.run { await self.verify() }
     case .activity: return await allActivity.run { await self.activity() }
+    case .access: return await access()
     case .probe(let name): return await examiner.probe(name)
     case .overview(let revision): return await examiner.overview(unless: revision)
     }
@@ -53,6 +55,11 @@ final class Fleet: Sendable {
     let shared = Set(slices.filter { $0.member(reader) != nil }.map(\.name))
     switch question {
     case .activity: return Self.json(await examiner.activity(in: shared))
+    case .access:
+      var report = await ownAccess.run { await self.examiner.access() }
+      report.rules.removeAll { !shared.contains($0.slice) }
+      report.refusals.removeAll { !shared.contains($0.slice) }
+      return Self.json(report)
     case .verify: return Self.json(await ownProbes.run { await self.examiner.verify() })
     case .report:
       var report = await ownReport.run { await self.examiner.report() }
@@ -150,6 +157,16 @@ final class Fleet: Sendable {
           ProbeResult("peer", .failed, "the peer did not answer").between(
             examiner.cluster, reply.peer.cluster)
         ]
+    }
+  }
+
+  private func access() async -> [AccessReport] {
+    let replies = await ask(.access, for: AccessReport.self, timeout: .seconds(4))
+    let members = await examiner.view().slices(of: examiner.cluster).flatMap(\.members).map(
+      \.cluster)
+    return Set(members).sorted().map { cluster in
+      replies.first { $0.peer.cluster == cluster && $0.value?.cluster == cluster }?.value
+        ?? AccessReport(silent: cluster)
     }
   }
 

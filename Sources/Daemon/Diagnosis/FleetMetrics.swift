@@ -28,6 +28,7 @@ final class FleetMetrics: Sendable {
       tasks = [
         every(.seconds(1)) { await $0.updateClusters() },
         every(.seconds(15)) { await $0.updateFindings() },
+        every(.seconds(15)) { await $0.updateAccess() },
       ]
     }
     var rows: [([String], Double)] = []
@@ -88,6 +89,19 @@ final class FleetMetrics: Sendable {
       help: "Age of the oldest change of an admin that is not in force here."
     )
     .set(oldest.map { max(0, Double(now.wallMilliseconds) - Double($0.receivedAt)) / 1000 } ?? 0)
+  }
+
+  private func updateAccess() async {
+    registry.replace(
+      "starling_access_connections",
+      help: "Connections that an access rule has allowed on the present nodes; _none: no rule did.",
+      labels: ["slice", "rule", "direction"],
+      await examiner.access().rules.flatMap {
+        [
+          ([$0.slice, $0.name, "outbound"], Double($0.outbound)),
+          ([$0.slice, $0.name, "inbound"], Double($0.inbound)),
+        ]
+      })
   }
 
   private func updateFindings() async {

@@ -26,14 +26,13 @@ struct ResolvedService {
           ServiceName(namespace: labels[labels.count - 1], name: labels[labels.count - 2]))
       }
       guard let service = candidates.compactMap(slice.service).first else { continue }
-      let reachable = examiner.platform?.reachableClusters?[slice.name] ?? []
-      let reachability = Reachability(
-        local: examiner.cluster, reachable: reachable, drained: view.drained)
+      let reachability =
+        examiner.platform?.reachability?[slice.name] ?? Reachability(local: examiner.cluster)
       (self.slice, self.service) = (slice, service)
       isStandard = zones.contains {
         name == "\(service.service.name).\(service.service.namespace).svc.\($0)"
       }
-      clusters = EndpointSelection(service, dns: slice.dns, reachability: reachability).clusters
+      clusters = EndpointSelection(service, in: slice, reachability: reachability).clusters
       return
     }
     return nil

@@ -78,10 +78,9 @@ extension PeerHost {
     }
     for slice in slices {
       guard try await explain(slice: slice.name, &walk) else { continue }
-      let reachable = current?.platform?.reachableClusters?[slice.name] ?? []
       let explanation = ServiceExplanation(
         service, in: slice, view,
-        reachability: Reachability(local: local, reachable: reachable, drained: view.drained))
+        reachability: examiner.platform?.reachability?[slice.name] ?? Reachability(local: local))
       walk.add(explanation.steps)
       guard let known else { continue }
       for tunnel in try await tunnels()

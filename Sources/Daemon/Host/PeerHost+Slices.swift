@@ -36,16 +36,18 @@ extension PeerHost {
     let platform = current?.platform
     let cluster = engine.identity.cluster
     let zones = engine.identity.genesis.zones
-    let reachable = platform?.reachableClusters
+    let reachability = platform?.reachability
     let refusals = await platform?.refusals() ?? []
     let services = try await engine.read { peer in
       let view = ClustersetView(StateRegisters(state: peer.state))
-      let drained = view.drained
+      let byMembership = Reachability(
+        local: cluster, reachable: peer.heardClusters(now: SystemClock.instant),
+        drained: view.drained)
       return view.slices(of: cluster).flatMap { slice in
         slice.services.map { service in
           APIService(
-            service, in: slice, local: cluster, zones: zones, drained: drained,
-            reachable: reachable.map { $0[slice.name] ?? [] }, peer: peer)
+            service, in: slice, zones: zones,
+            reachability: reachability?[slice.name] ?? byMembership, peer: peer)
         }
       }
     }
@@ -169,15 +171,15 @@ extension [APIService] {
 
 extension APIService {
   fileprivate init(
-    _ service: ServiceImport, in slice: SliceView, local: String, zones: [String],
-    drained: Set<String>, reachable: Set<String>?, peer: Peer
+    _ service: ServiceImport, in slice: SliceView, zones: [String], reachability: Reachability,
+    peer: Peer
   ) {
     let exporters = service.exports.map { export in
       let members = peer.admitted.values.filter { $0.cluster == export.cluster }
       let isHeard = peer.hears(cluster: export.cluster, now: SystemClock.now.instant)
       return APIExporter(
-        cluster: export.cluster, isLocal: export.cluster == local,
-        reachable: export.cluster == local || reachable?.contains(export.cluster) ?? isHeard,
+        cluster: export.cluster, isLocal: export.cluster == reachability.local,
+        reachable: reachability.canReach(export.cluster),
         stale: !isHeard,
         roundTripMilliseconds: members.compactMap {
           peer.membership.rtt(to: $0.id)?.milliseconds
@@ -189,9 +191,7 @@ extension APIService {
             node: $0.node.isEmpty ? nil : $0.node, ready: $0.ready)
         })
     }
-    let reachability = Reachability(
-      local: local, reachable: Set(exporters.filter(\.reachable).map(\.cluster)), drained: drained)
-    let selected = EndpointSelection(service, dns: slice.dns, reachability: reachability).clusters
+    let selection = EndpointSelection(service, in: slice, reachability: reachability)
     let base = "\(service.service.name).\(service.service.namespace)"
     self.init(
       slice: slice.name, namespace: service.service.namespace, name: service.service.name,
@@ -202,8 +202,8 @@ extension APIService {
           appProtocol: $0.appProtocol.isEmpty ? nil : $0.appProtocol)
       },
       names: zones.map { "\(base).svc.\($0)" } + ["\(base).svc.clusterset.local"],
-      answers: exporters.filter { selected.contains($0.cluster) }
-        .flatMap { $0.endpoints.filter(\.ready).map(\.address) }.sorted(),
+      answers: service.exports.flatMap { selection.endpoints(of: $0.cluster, among: $0.endpoints) }
+        .map(\.address.description).sorted(),
       exporters: exporters,
       conditions: [
         APICondition(
@@ -211,6 +211,7 @@ extension APIService {
           reason: ExportConflict.conditionReason(service.conflicts),
           message: service.conflicts.map(\.description).joined(separator: "; "))
       ], allowedExporters: slice.exportRules.exporters(of: service.service))
+    traffic = selection.summary
   }
 }
 

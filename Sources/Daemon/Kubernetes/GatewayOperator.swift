@@ -44,6 +44,7 @@ struct GatewayOperator: Sendable {
   private var outcome = GatewayPlans.Outcome()
   private var replicas: [Int] = []
   private var exposure = GatewayWorkloads.Exposure.nodePort
+  private var nodeLabels: [String: String] = [:]
   private var isStale = true
   /// By replica, the digest of the plan that it should run.
   private var digests: [Int: String] = [:]
@@ -114,6 +115,8 @@ struct GatewayOperator: Sendable {
     }
     let most = settings.map(\.replicas).max() ?? 0
     replicas = isNeeded ? Array(0..<min(most, configuration.replicas)) : []
+    // Slices share the gateways, and labels of several might select no node.
+    nodeLabels = settings.map(\.nodeLabels).first { !$0.isEmpty } ?? [:]
     let types = Set(settings.map(\.type))
     exposure =
       types.contains(.loadBalancer)
@@ -231,7 +234,8 @@ struct GatewayOperator: Sendable {
     outcome = plans.plan(gateway, view, replicas: replicas, secrets: secrets, now: now)
     kept = workloads.actions(
       GatewayWorkloads.Wanted(
-        plans: outcome.plans, exposure: exposure, slices: gateway.devices.map(\.slice)), objects)
+        plans: outcome.plans, exposure: exposure, slices: gateway.devices.map(\.slice),
+        nodeLabels: nodeLabels), objects)
     return kept
   }
 }

@@ -50,6 +50,8 @@ actor KubernetesPlanner {
     var hostNames: Set<String> = []
     /// Of the register that says which namespaces are labelled; `nil`: it is as it should be.
     var labelWrite: RegisterWrite?
+    /// See `Controller.nextMilliseconds`.
+    var nextSelection: UInt64?
   }
 
   private let consent: ExportReader.Consent
@@ -64,7 +66,7 @@ actor KubernetesPlanner {
   private var refusals: [ServiceName: String] = [:]
   /// The slice that each namespace names in its label.
   private var labels: [String: String] = [:]
-  private var mirrors = MirrorPlan()
+  private var mirrors: MirrorPlan
   private var operations: OperatorPlanner
   private var nodes: NodeNetworkPlanner
   private var gateways: GatewayOperator
@@ -90,6 +92,7 @@ actor KubernetesPlanner {
     operations = OperatorPlanner(configuration)
     nodes = NodeNetworkPlanner(
       cluster: configuration.cluster, namespace: configuration.namespace)
+    mirrors = MirrorPlan(configuration)
     self.instance = instance
     self.consent = consent
     persisted = controller.allocators
@@ -109,7 +112,9 @@ actor KubernetesPlanner {
     }
     let tunnels = gateways.report(view, now: input.now)
     controller.isConfirmed = input.picture.isConfirmed
-    controller.reach(heard: input.picture.heard, tunnels: tunnels.reachable)
+    controller.reach(
+      heard: input.picture.heard, tunnels: tunnels.reachable, roundTrips: input.picture.roundTrips,
+      now: input.now.wallMilliseconds)
     let decision = controller.reconcile(
       local(input, change), from: registers, now: input.now.wallMilliseconds)
     hadMissed = hasMissed
@@ -123,7 +128,8 @@ actor KubernetesPlanner {
       decision: decision, view: view, reachability: controller.reachability,
       allocators: controller.allocators == persisted ? nil : controller.allocators,
       tunnels: tunnels, hostNames: gateways.hostNames,
-      labelWrite: input.objects.flatMap { labelWrite($0, input.changed) })
+      labelWrite: input.objects.flatMap { labelWrite($0, input.changed) },
+      nextSelection: controller.nextMilliseconds)
   }
 
   /// Lets the other clusters know which namespaces take part here.
@@ -228,6 +234,8 @@ actor KubernetesPlanner {
   /// Services of this cluster that ask for an export and do not get it, ascending.
   var exportRefusals: [ServiceExportReconciler.Refusal] { services.refusals }
 
+  var callers: Callers { nodes.callers }
+
   /// CAs of the cluster's other peers.
   func learn(_ authorities: [ClusterCA]) { gateways.learn(authorities) }
 
@@ -286,6 +294,9 @@ private struct MirrorPlan {
   var isStale = true
   private var facts: [MirrorPlanner.PeerFacts] = []
   private var kept: [ObjectDiffer.Action] = []
+  private let configuration: OperatorPlanner.Configuration
+
+  init(_ configuration: OperatorPlanner.Configuration) { self.configuration = configuration }
 
   mutating func actions(
     _ facts: [MirrorPlanner.PeerFacts], _ view: ClustersetView, cluster: String,
@@ -296,8 +307,10 @@ private struct MirrorPlan {
     guard isStale || isTouched || facts != self.facts else { return kept }
     isStale = false
     self.facts = facts
-    let desired = MirrorPlanner.desired(
-      view, peers: facts, cluster: cluster, objects, now: milliseconds)
+    let desired =
+      MirrorPlanner.desired(
+        view, peers: facts, cluster: cluster, objects, now: milliseconds)
+      + ClusterProfiles.desired(view, peers: facts, configuration, objects, now: milliseconds)
     kept = ObjectDiffer.actions(
       desired.filter { objects.isServed($0.id.type) }, observed: objects,
       managed: MirrorPlanner.managed)

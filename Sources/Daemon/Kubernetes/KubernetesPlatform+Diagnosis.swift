@@ -4,6 +4,9 @@ internal import DiagnosisIO
 internal import Host
 internal import Kubernetes
 internal import KubernetesIO
+internal import Peer
+internal import PeerIO
+internal import Replication
 internal import Slices
 internal import Synchronization
 
@@ -12,6 +15,23 @@ extension KubernetesPlatform {
   var failedSlices: [String: String] { state.withLock { $0.failing.reported } }
   var hostSlices: [NodeSlice]? { nil }
   var serviceBytes: [ServiceBytes] { state.withLock { $0.tunnels.services } }
+
+  func access() async -> (counts: AccessCounts, callers: Callers) {
+    let (watch, planner) = state.withLock { ($0.watch, $0.planner) }
+    let reports = await watch?.objects?.all(.nodeNetworks).compactMap { $0.status["access"] }
+    return (AccessCounts(summing: reports ?? []), await planner?.callers ?? [:])
+  }
+
+  /// Lets the ClusterProfiles of other clusters show that this peer has lost its API server, for two checks in a row.
+  func publishHealth() async {
+    let isLost = await state.withLock({ $0.watch })?.isConnected == false
+    let wasLost = state.withLock { exchange(&$0.isAPIServerLost, with: isLost) }
+    let path = PeerPicture.outagePath(engine.nodeID, of: cluster)
+    guard let isPublished = try? await engine.read({ $0.state.value(path) != nil }),
+      isPublished ? !isLost : isLost && wasLost
+    else { return }
+    engine.publish([LocalRegister(scope: .clusterset, path: path, value: isLost ? true : nil)])
+  }
 
   func findings(isThorough: Bool) async -> [Finding] {
     let (watch, writer) = state.withLock { ($0.watch, $0.writer) }

@@ -40,9 +40,12 @@ extension KubernetesPlatform {
         try? await Task.sleep(for: Self.doubtInterval)
         guard let self, !Task.isCancelled else { return }
         let now = SystemClock.now
-        var isDue = self.state.withLock { $0.isUnsure }
+        var isDue = self.state.withLock {
+          $0.isUnsure || $0.nextSelection ?? .max <= now.wallMilliseconds
+        }
         if now.instant >= next {
           next = now.instant + Self.clockInterval
+          await self.publishHealth()
           if await self.isDue(now) { isDue = true }
         }
         if isDue { self.wake() }

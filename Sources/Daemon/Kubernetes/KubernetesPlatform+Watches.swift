@@ -7,7 +7,7 @@ extension KubernetesPlatform {
       .namespaces, .services, .endpointSlices, .serviceExports, .serviceImports, .slices,
       .clusterPeers, .signedChangesets,
     ])
-      + ([.serviceCIDRs] + OperatorPlanner.watched + NodeNetworkPlanner.watched
+      + ([.serviceCIDRs, .clusterProfiles] + OperatorPlanner.watched + NodeNetworkPlanner.watched
       + GatewayOperator.watched).map { type in
         var configuration = WatchConfiguration(type)
         configuration.isOptional = true
@@ -15,7 +15,9 @@ extension KubernetesPlatform {
         configuration.keeps = NodeNetworkPlanner.keeps[type] ?? []
         // The cluster's DNS and nothing else.
         if type == .configMaps { configuration.namespace = ClusterDNSPlanner.namespace }
-        if GatewayWorkloads.watched.contains(type) { configuration.namespace = namespace }
+        if GatewayWorkloads.watched.contains(type) || type == .clusterProfiles {
+          configuration.namespace = namespace
+        }
         return configuration
       }
   }

@@ -58,6 +58,8 @@ final class KubernetesPlatform: Platform {
     var secrets: SecretWatches?
     /// When there is something to do without any change, milliseconds since 1970.
     var nextMilliseconds: UInt64?
+    /// The same for the selection of endpoints, which cannot wait for `clockInterval`.
+    var nextSelection: UInt64?
     /// Gateways need the CA of another peer of this cluster.
     var lacksAuthority = false
     /// Time alone may change which members are heard.
@@ -72,6 +74,7 @@ final class KubernetesPlatform: Platform {
     var isNaming = false
     /// It wants the lease.
     var isCandidate = false
+    var isAPIServerLost = false
     var isDirty = false
     var isRunning = false
     var isStopped = false
@@ -188,9 +191,7 @@ final class KubernetesPlatform: Platform {
 
   var view: ClustersetView? { state.withLock { $0.view } }
   var waiting: [GatewayReconciler.Waiting] { state.withLock { $0.waiting } }
-  var reachableClusters: [String: Set<String>]? {
-    state.withLock { $0.reachability?.mapValues(\.reachable) }
-  }
+  var reachability: [String: Reachability]? { state.withLock { $0.reachability } }
   var gatewayStatuses: [GatewayStatus] { state.withLock { $0.tunnels.statuses } }
   var gatewayProblem: String? { state.withLock { $0.tunnels.problem } }
   var namingProblem: String? {
@@ -435,6 +436,7 @@ final class KubernetesPlatform: Platform {
 
   private func keep(_ publication: KubernetesPlanner.Publication) {
     state.withLock {
+      $0.nextSelection = publication.nextSelection
       ($0.view, $0.waiting) = (publication.view, publication.decision.waiting)
       ($0.reachability, $0.tunnels) = (publication.reachability, publication.tunnels)
       $0.failing.report(publication.tunnels.failures, to: engine)

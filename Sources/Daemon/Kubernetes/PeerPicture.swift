@@ -15,6 +15,7 @@ struct PeerPicture: Sendable {
     var phase: String
     var isHeard: Bool
     var roundTrip: Duration?
+    var hasAPIServer: Bool
   }
 
   /// Admitted peers, ascending.
@@ -27,19 +28,27 @@ struct PeerPicture: Sendable {
   var isBare: Bool
   /// Another peer has confirmed the state since the start.
   var isConfirmed: Bool
+  var roundTrips: [String: Duration]
+
+  /// The register that exists while a peer cannot reach its API server.
+  static func outagePath(_ node: NodeID, of cluster: String) -> String {
+    "cluster/\(cluster)/outage/\(node.short)"
+  }
 
   init(_ peer: Peer, now: Instant) {
     version = peer.stateVersion
     isUnsure = peer.membership.count(.suspect) > 0
     isBare = peer.isBare || peer.isRemoved
     isConfirmed = peer.isConfirmed
+    roundTrips = peer.clusterRoundTrips
     members = peer.admitted.values.map { admitted in
       let state = peer.membership.state(of: admitted.id)
       let isSelf = admitted.id == peer.id
       return Member(
         id: admitted.id, cluster: admitted.cluster, addresses: admitted.addresses,
         phase: isSelf ? "Alive" : Self.name(of: state), isHeard: peer.hears(admitted.id, now: now),
-        roundTrip: peer.membership.rtt(to: admitted.id))
+        roundTrip: peer.membership.rtt(to: admitted.id),
+        hasAPIServer: peer.state.value(Self.outagePath(admitted.id, of: admitted.cluster)) == nil)
     }.sorted { $0.id < $1.id }
   }
 
@@ -76,7 +85,7 @@ extension MirrorPlanner.PeerFacts {
         addresses: Array(Set(members.flatMap(\.addresses)).sorted().prefix(256)),
         nodes: members.prefix(16).map {
           ($0.id.hex, $0.phase, cluster == own && $0.id.hex == holder)
-        })
+        }, hasAPIServer: members.contains { $0.isHeard && $0.hasAPIServer })
     }
   }
 

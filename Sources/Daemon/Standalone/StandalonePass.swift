@@ -18,6 +18,7 @@ struct StandalonePass: Sendable {
     var decision: Controller.Decision
     var rules: [NodeSlice]
     var view: ClustersetView
+    var reachability: [String: Reachability]
     /// The version of the state that the pass has read.
     var version: UInt64
     /// Another peer has confirmed the state since the start.
@@ -44,7 +45,8 @@ struct StandalonePass: Sendable {
     let slices = controller.view.slices(of: controller.configuration.cluster).map(\.name)
     controller.reach(
       heard: peer.heardClusters(now: now.instant),
-      tunnels: Dictionary(uniqueKeysWithValues: slices.map { ($0, tunnels[$0] ?? []) }))
+      tunnels: Dictionary(uniqueKeysWithValues: slices.map { ($0, tunnels[$0] ?? []) }),
+      roundTrips: peer.clusterRoundTrips, now: now.wallMilliseconds)
     var local = LocalCluster(services: services)
     local.gateways = gateways
     local.clients = clients
@@ -52,7 +54,7 @@ struct StandalonePass: Sendable {
     let decision = controller.reconcile(local, from: registers, now: now.wallMilliseconds)
     return Outcome(
       decision: decision, rules: controller.rules(for: services, decision.endpoints),
-      view: controller.view, version: peer.stateVersion,
+      view: controller.view, reachability: controller.reachability, version: peer.stateVersion,
       isConfirmed: peer.isConfirmed,
       isUnsure: peer.membership.count(.suspect) > 0 || decision.isPatient)
   }

@@ -147,7 +147,7 @@ final class StandalonePlatform: Platform {
   var waiting: [GatewayReconciler.Waiting] {
     state.withLock { $0.latest?.decision.waiting ?? [] }
   }
-  var reachableClusters: [String: Set<String>]? { gateways.reachable }
+  var reachability: [String: Reachability]? { state.withLock { $0.latest?.reachability ?? [:] } }
   var gatewayStatuses: [GatewayStatus] { gateways.statuses }
   var gatewayProblem: String? { gateways.problem }
   var lostGateways: [String] { gateways.lost }
@@ -166,6 +166,12 @@ final class StandalonePlatform: Platform {
       nameServers: nameServers, showsNamesToAll: configuration.standalone.dnsClients == "all")
     return await host.findings(isThorough: isThorough)
       + inputProblems.map { Finding(.servicesFileInvalid, "file/services", $0) }
+  }
+
+  func access() async -> (counts: AccessCounts, callers: Callers) {
+    let listing = try? await JSON(
+      parsing: Array(CommandRunner.run("nft", AccessCounts.listing).utf8), limits: .page)
+    return (AccessCounts(listing: listing ?? .null), state.withLock { $0.pass.services }.callers)
   }
 
   func refusals() -> [ServiceExportReconciler.Refusal] {
@@ -199,7 +205,10 @@ final class StandalonePlatform: Platform {
     let isUnsure = state.withLock { state in
       state.latest?.isUnsure == true && SystemClock.now.instant - state.looked >= Self.doubtInterval
     }
-    if isChanged || isUnsure { wake() }
+    let isDue =
+      state.withLock { $0.pass.controller.nextMilliseconds ?? .max }
+      <= SystemClock.now.wallMilliseconds
+    if isChanged || isUnsure || isDue { wake() }
     gateways.look()
     reportInForce()
   }
@@ -323,8 +332,9 @@ final class StandalonePlatform: Platform {
       }
       reportInForce()
       guard isListingOld, state.withLock({ $0.unsettled == nil }) else { continue }
-      let listing = await Self.listRules()
-      state.withLock { $0.listing = listing }
+      let listing = await listRules()
+      // Without a listing the rules are gone already, and the next check has to differ.
+      state.withLock { $0.listing = $0.rules.inForce.isEmpty ? nil : listing ?? "" }
       isListingOld = false
     }
   }
@@ -412,7 +422,7 @@ final class StandalonePlatform: Platform {
     let expected = state.withLock { $0.isSettling ? nil : $0.listing }
     guard let expected else { return }
     if state.withLock({ !$0.rules.inForce.isEmpty }) { try? Sysctl.forward() }
-    guard await Self.listRules() != expected else { return }
+    guard await listRules() != expected else { return }
     let areLost = state.withLock { state in
       // A plan that was settled in the meantime has changed them itself.
       state.areRulesLost = !state.isSettling && state.listing == expected
@@ -424,11 +434,17 @@ final class StandalonePlatform: Platform {
   }
 
   /// Without counters and without the elements of sets.
-  private static func listRules() async -> String? {
-    try? await CommandRunner.run(
-      "nft",
-      ["--stateless", "--terse", "list", "table"]
-        + NodeRules.table.split(separator: " ").map { String($0) })
+  private func listRules() async -> String? {
+    let isFiltered = state.withLock { $0.rules.inForce.values.contains { $0.access != nil } }
+    var out = ""
+    for table in [NodeRules.table] + (isFiltered ? ["inet \(AccessScript.table)"] : []) {
+      guard
+        let text = try? await CommandRunner.run(
+          "nft", ["--stateless", "--terse", "list table \(table)"])
+      else { return nil }
+      out += text
+    }
+    return out
   }
 
   private func reportFailures() {
@@ -453,24 +469,6 @@ final class StandalonePlatform: Platform {
         ).raise(to: count)
       }
       TunnelMetrics.set(all: self.gateways.statuses, in: registry)
-    }
-  }
-}
-
-/// Kernel settings of this network namespace.
-enum Sysctl {
-  /// A node forwards between workloads and slice devices.
-  static func forward() throws(CommandError) {
-    for path in ["/proc/sys/net/ipv4/ip_forward", "/proc/sys/net/ipv6/conf/all/forwarding"] {
-      // A container can have it on already, and read-only.
-      if (try? PrivateFile.read(path, limit: 8))?.bytes == Array("1\n".utf8) { continue }
-      let file = open(path, O_WRONLY | O_CLOEXEC)
-      guard file >= 0 else {
-        if path.contains("ipv6") { continue }
-        throw CommandError(command: path, reason: String(cString: strerror(errno)))
-      }
-      _ = write(file, "1", 1)
-      close(file)
     }
   }
 }

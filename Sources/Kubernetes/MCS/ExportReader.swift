@@ -119,13 +119,13 @@ public struct ExportReader: Sendable {
     return out
   }
 
-  /// Without an overlay endpoints are met at their own addresses.
+  /// Returns the slices that have a single family. In the others a service keeps its own families.
   static func families(
     _ view: ClustersetView, _ cluster: String
   ) -> [String: IPAddress.Family] {
     view.slices(of: cluster).reduce(into: [:]) { out, slice in
       guard let network = slice.network, network.overlay != SliceOverlay.none else { return }
-      out[slice.name] = network.cidr?.network.family
+      if network.ipv6Cidr == nil { out[slice.name] = network.cidr?.network.family }
     }
   }
 
@@ -298,7 +298,7 @@ public struct ExportReader: Sendable {
   ) -> Endpoints {
     var out: [IPAddress: LocalService.Endpoint] = [:]
     var serving: Set<IPAddress> = []
-    var names: [String: IPAddress] = [:]
+    var names: [IPAddress.Family: [String: IPAddress]] = [:]
     var isOther = false
     for slice in slices {
       let endpointPorts = Self.endpointPorts(slice, ports)
@@ -316,14 +316,17 @@ public struct ExportReader: Sendable {
         // Absent means ready, and a terminating one is not.
         let isReady = item.at("conditions", "ready")?.bool ?? true
         var hostname = item["hostname"]?.string ?? ""
-        if !NameRules.isLabel(hostname) || names[hostname].map({ $0 != address }) == true {
+        if !NameRules.isLabel(hostname)
+          || names[address.family]?[hostname].map({ $0 != address }) == true
+        {
           hostname = ""
         }
-        if !hostname.isEmpty { names[hostname] = address }
+        if !hostname.isEmpty { names[address.family, default: [:]][hostname] = address }
         if item.at("conditions", "serving")?.bool == true { serving.insert(address) }
         var endpoint = LocalService.Endpoint(
           address: address, hostname: hostname, ready: isReady,
           node: item["nodeName"]?.string ?? "", ports: endpointPorts)
+        endpoint.isTerminating = !isReady && item.at("conditions", "terminating") == true
         if let old = out[address], old.ready || !isReady {
           endpoint = old
           if old.ready == isReady { endpoint.ports = old.ports.united(with: endpointPorts) }

@@ -123,15 +123,22 @@ public struct ImportPlanner: Sendable {
     let id = ObjectID(input.imports, key)
     let labels = [ObjectNames.slice: slice.name]
     let derived = ObjectKey(namespace: key.namespace, name: Self.derivedName(service.service))
-    let families = self.families(of: service)
+    var families = self.families(of: service)
+    // The server refuses a change of a Service's first family.
+    if families.count == 2, Self.addresses(of: service, in: objects).first?.family == families[1] {
+      families.reverse()
+    }
     let ips = Self.addresses(of: service, in: objects).map(\.description)
+    var annotations = service.annotations.filter { LabelRules.isKey($0.key) }
+    // Never the exporter's value, which could lead a route to any Service of the namespace.
+    annotations[MCS.derivedServiceAnnotation] = ips.isEmpty ? nil : derived.name
     desired.append(
       DesiredObject(
         input.imports, key,
         labels: labels.merging(
           service.labels.filter { LabelRules.isKey($0.key) && LabelRules.isValue($0.value) }
         ) { mine, _ in mine },
-        annotations: service.annotations.filter { LabelRules.isKey($0.key) },
+        annotations: annotations,
         ["spec": Self.spec(service, ips, families)],
         status: status(service, in: slice, ips, families, id)))
     guard !families.isEmpty else { return }
@@ -238,7 +245,7 @@ public struct ImportPlanner: Sendable {
   ) -> JSON {
     let observed = objects[id]
     let selection = EndpointSelection(
-      service, dns: slice.dns, reachability: reachability(in: slice))
+      service, in: slice, reachability: reachability(in: slice))
     let ready: Condition
     if families.isEmpty {
       ready = Condition(

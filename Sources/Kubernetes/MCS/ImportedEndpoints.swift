@@ -34,13 +34,21 @@ struct ImportedEndpoints {
     for export in service.exports {
       guard let offer = offers[export.cluster], offer.isKept || canReach(export) else { continue }
       let home = Home(export: export, derived: derived, owner: owner)
+      let all = endpoints(of: export)
       guard derived != nil else {
-        out += objects(home, offer.selected + offer.others)
+        out += objects(home, all, offer.selected + offer.others)
         continue
       }
-      if !offer.selected.isEmpty { out += objects(home, offer.selected) }
+      func isSpare(_ endpoint: ServiceEndpoint) -> Bool {
+        endpoint.ready && !offer.addresses.contains(endpoint.address)
+      }
+      if !offer.selected.isEmpty {
+        out += objects(home, all.filter { !isSpare($0) }, offer.selected)
+      }
       if !offer.others.isEmpty || offer.selected.isEmpty {
-        out += objects(home, offer.others, isAside: true)
+        out += objects(home, all, offer.others, isAside: true)
+      } else if all.contains(where: isSpare) {
+        out += objects(home, all.filter(isSpare), offer.selected, isAside: true)
       }
     }
     return out
@@ -53,8 +61,15 @@ struct ImportedEndpoints {
     /// Those for which it is chosen.
     var selected: [ServicePort] = []
     var others: [ServicePort] = []
+    /// Its selected endpoints.
+    var addresses: Set<IPAddress> = []
     /// It cannot be reached, and is the last that there was.
     var isKept = false
+  }
+
+  /// Local Pods are reached as they are; those of others by their slice addresses.
+  private func endpoints(of export: ServiceExport) -> [ServiceEndpoint] {
+    export.cluster == cluster ? local ?? export.endpoints : export.endpoints
   }
 
   private func canReach(_ export: ServiceExport) -> Bool {
@@ -64,7 +79,7 @@ struct ImportedEndpoints {
   /// Each port is served by the best of those that have it: what only another cluster exports is
   /// reached there, even if the own cluster has other ports.
   private var offers: [String: Offer] {
-    let whole = EndpointSelection(service, dns: slice.dns, reachability: reachability)
+    let whole = EndpointSelection(service, in: slice, reachability: reachability)
     let none = Offer(isKept: whole.keptLast)
     var out = Dictionary(
       service.exports.map { ($0.cluster, none) }, uniquingKeysWith: { a, _ in a })
@@ -81,9 +96,11 @@ struct ImportedEndpoints {
       }
       var choice = service
       choice.exports = zip(service.exports, offered).filter { $0.1 != nil }.map(\.0)
-      let selection = EndpointSelection(choice, dns: slice.dns, reachability: reachability)
+      let selection = EndpointSelection(choice, in: slice, reachability: reachability)
       for case (let export, let port?) in zip(service.exports, offered) {
-        if selection.clusters.contains(export.cluster) {
+        if selection.shares.contains(where: { $0.cluster == export.cluster }) {
+          out[export.cluster]?.addresses.formUnion(
+            selection.endpoints(of: export.cluster, among: endpoints(of: export)).map(\.address))
           out[export.cluster]?.selected.append(port)
         } else {
           out[export.cluster]?.others.append(port)
@@ -106,7 +123,7 @@ struct ImportedEndpoints {
   ///   `kubernetes.io/service-name`, and would keep the endpoints that it had before; so these are
   ///   new objects, and those that it uses are deleted.
   private func objects(
-    _ home: Home, _ offered: [ServicePort], isAside: Bool = false
+    _ home: Home, _ endpoints: [ServiceEndpoint], _ offered: [ServicePort], isAside: Bool = false
   ) -> [DesiredObject] {
     var labels = [
       ObjectNames.slice: slice.name, MCS.serviceNameLabel: service.service.name,
@@ -128,7 +145,7 @@ struct ImportedEndpoints {
           ])
         })
     }
-    return parts(of: home.export, isAside: isAside).map { part in
+    return parts(endpoints, of: home.export, isAside: isAside).map { part in
       DesiredObject(
         .endpointSlices, part.key, labels: labels,
         [
@@ -183,9 +200,7 @@ struct ImportedEndpoints {
 
   /// Endpoints stay in the slice that they are in, and new ones fill the first with room: a change
   /// costs the slices that it touches. At least one slice, so that the exporter shows.
-  private func parts(of export: ServiceExport, isAside: Bool) -> [Part] {
-    // Local Pods are reached as they are; those of others by their slice addresses.
-    let all = export.cluster == cluster ? local ?? export.endpoints : export.endpoints
+  private func parts(_ all: [ServiceEndpoint], of export: ServiceExport, isAside: Bool) -> [Part] {
     var out: [Part] = []
     let kinds = Set(all.map { Kind(family: $0.address.family, ports: $0.ports) })
       .union(all.isEmpty ? [Kind(family: .v4, ports: EndpointPorts())] : [])

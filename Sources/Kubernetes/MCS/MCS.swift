@@ -10,6 +10,8 @@ public enum MCS {
   /// are in.
   public static let serviceNameLabel = "multicluster.kubernetes.io/service-name"
   public static let sourceClusterLabel = "multicluster.kubernetes.io/source-cluster"
+  /// The annotation of a ServiceImport by which Gateway API implementations find its Service.
+  public static let derivedServiceAnnotation = "multicluster.kubernetes.io/derived-service"
 }
 
 /// Names of our own that objects in a cluster carry.

@@ -58,7 +58,7 @@ public struct ServicePlanner: Sendable {
   /// Services of the last `plan`.
   public private(set) var planned: Set<ServiceName> = []
 
-  private var index: ServiceIndex
+  private(set) var index: ServiceIndex
   private var entries: [ServiceName: Entry] = [:]
   private var unsettled: Set<ServiceName> = []
   private var dirty: Set<ServiceName> = []
@@ -195,17 +195,12 @@ public struct ServicePlanner: Sendable {
     _ next: [String: Reachability], _ view: ClustersetView
   ) {
     for (name, slice) in view.slices {
-      func counts(_ all: [String: Reachability]) -> Reachability? {
-        // Stale clusters show in an import's status.
-        all[name].map { value in
-          var out = value.whatCounts(for: slice.dns.policy)
-          out.stale = value.stale
-          return out
-        }
+      guard let new = next[name] else { continue }
+      // Stale clusters show in an import's status.
+      let changed = reachability[name].flatMap {
+        $0.stale == new.stale ? new.changes(since: $0) : nil
       }
-      if counts(reachability) != counts(next) {
-        dirty.formUnion(slice.services.map(\.service))
-      }
+      dirty.formUnion(changed ?? Set(slice.services.map(\.service)))
     }
     reachability = next
   }

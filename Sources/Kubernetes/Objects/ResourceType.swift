@@ -36,6 +36,7 @@ public struct ResourceType: Hashable, Comparable, Sendable, CustomStringConverti
   public static let services = ResourceType(plural: "services", kind: "Service")
   public static let secrets = ResourceType(plural: "secrets", kind: "Secret")
   public static let resourceQuotas = ResourceType(plural: "resourcequotas", kind: "ResourceQuota")
+  public static let limitRanges = ResourceType(plural: "limitranges", kind: "LimitRange")
   public static let configMaps = ResourceType(plural: "configmaps", kind: "ConfigMap")
   public static let endpointSlices = ResourceType(
     group: "discovery.k8s.io", plural: "endpointslices", kind: "EndpointSlice")
@@ -56,6 +57,9 @@ public struct ResourceType: Hashable, Comparable, Sendable, CustomStringConverti
   public static let clusterProperties = ResourceType(
     group: "about.k8s.io", version: "v1alpha1", plural: "clusterproperties",
     kind: "ClusterProperty", isNamespaced: false)
+  /// The type of the entries of a cluster inventory (KEP-4322).
+  public static let clusterProfiles = ResourceType(
+    group: MCS.group, version: "v1alpha1", plural: "clusterprofiles", kind: "ClusterProfile")
   /// The ServiceExport type of the Multi-Cluster Services API, in the newer of its versions.
   public static let serviceExports = ResourceType(
     group: MCS.group, version: MCS.versions[0], plural: "serviceexports", kind: "ServiceExport")

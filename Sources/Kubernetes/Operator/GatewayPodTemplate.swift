@@ -7,6 +7,7 @@ struct GatewayPodTemplate: Hashable, Sendable {
   var replica: Int
   /// The port is opened at the node itself.
   var usesHostPort: Bool
+  var nodeLabels: [String: String] = [:]
 
   static let folder = "/run/starling"
   static let tun = "/dev/net/tun"
@@ -23,7 +24,7 @@ struct GatewayPodTemplate: Hashable, Sendable {
         "serviceAccountName": .string(GatewayWorkloads.serviceAccount),
         "automountServiceAccountToken": false, "enableServiceLinks": false,
         "priorityClassName": "system-cluster-critical", "terminationGracePeriodSeconds": 10,
-        "affinity": ["podAntiAffinity": apart],
+        "affinity": .object(["podAntiAffinity": apart, "nodeAffinity": nodeAffinity]),
         "containers": [gateway, node, feed],
         "volumes": [
           // In memory, since keys are in it; it outlives restarts of containers.
@@ -32,6 +33,18 @@ struct GatewayPodTemplate: Hashable, Sendable {
           ["name": "token", "projected": ["sources": token]],
         ],
       ],
+    ]
+  }
+
+  private var nodeAffinity: JSON? {
+    guard !nodeLabels.isEmpty else { return nil }
+    let terms = nodeLabels.sorted(by: <).map { key, value -> JSON in
+      ["key": .string(key), "operator": "In", "values": [.string(value)]]
+    }
+    return [
+      "requiredDuringSchedulingIgnoredDuringExecution": [
+        "nodeSelectorTerms": [["matchExpressions": .array(terms)]]
+      ]
     ]
   }
 

@@ -52,8 +52,14 @@ public struct GatewayWorkloads: Sendable {
     public var exposure: Exposure
     /// The slices that have a SliceGateway for each replica.
     public var slices: [String]
+    /// The labels of the nodes that may run gateways.
+    public var nodeLabels: [String: String]
 
-    public init(plans: [Int: [UInt8]?], exposure: Exposure = .nodePort, slices: [String] = []) {
+    public init(
+      plans: [Int: [UInt8]?], exposure: Exposure = .nodePort, slices: [String] = [],
+      nodeLabels: [String: String] = [:]
+    ) {
+      self.nodeLabels = nodeLabels
       self.plans = plans
       self.exposure = exposure
       self.slices = slices
@@ -138,7 +144,7 @@ public struct GatewayWorkloads: Sendable {
     guard !wanted.plans.isEmpty else { return [] }
     return wanted.plans.sorted { $0.key < $1.key }.flatMap { replica, plan in
       [
-        plan.map { secret(replica, $0) }, deployment(replica, wanted.exposure),
+        plan.map { secret(replica, $0) }, deployment(replica, wanted),
         service(replica, wanted.exposure),
       ].compactMap { $0 }
     } + [budget]
@@ -161,9 +167,10 @@ public struct GatewayWorkloads: Sendable {
       ["type": "Opaque", "data": [Self.planKey: .string(Base64.encode(plan))]])
   }
 
-  private func deployment(_ replica: Int, _ exposure: Exposure) -> DesiredObject {
+  private func deployment(_ replica: Int, _ wanted: Wanted) -> DesiredObject {
     let template = GatewayPodTemplate(
-      configuration: configuration, replica: replica, usesHostPort: exposure == .hostPort)
+      configuration: configuration, replica: replica, usesHostPort: wanted.exposure == .hostPort,
+      nodeLabels: wanted.nodeLabels)
     return DesiredObject(
       .deployments, id(.deployments, replica).key, labels: Self.labels(replica),
       [

@@ -46,7 +46,7 @@ public enum NetworkPolicyPlanner {
         ]
       ]
     ]
-    let range = slice.network?.cidr.map { [block("\($0)")] } ?? []
+    let range = slice.network?.ranges.map { block("\($0)") } ?? []
     let services = Set(addresses.values.joined()).sorted().prefix(addressLimit)
       .map { block("\($0)/\($0.family.bits)") }
     let ports = slice.isolation.ports.map { port -> JSON in

@@ -22,6 +22,7 @@ public struct NodeNetworkPlanner: Sendable {
     var name: String
     var overlay: SliceOverlay
     var cidr: IPPrefix
+    var ipv6Cidr: IPPrefix?
     var block: IPPrefix
     var network: UInt32
     var namespaces: [String]
@@ -52,7 +53,7 @@ public struct NodeNetworkPlanner: Sendable {
     var service: ServiceName
     var address: IPAddress
     var target: IPAddress
-    var ports: [JSON]
+    var ports: [ServicePort]
     /// No node has it, so one leads there.
     var isOutside: Bool
   }
@@ -68,6 +69,7 @@ public struct NodeNetworkPlanner: Sendable {
   private var away: Set<String> = []
   /// By node and slice.
   private var counts: [String: [String: Count]] = [:]
+  private var access = NodeAccess()
   private var common: [Common] = []
   /// Gateways' Pods, and the slices in which each has had a tunnel.
   private var connected: [ObjectKey: Set<String>] = [:]
@@ -112,7 +114,11 @@ public struct NodeNetworkPlanner: Sendable {
     let isLaidOut = layOut(
       view, objects, services,
       isWhole || isViewChanged || connected != known ? nil : changed, &allocators)
-    if isWhole || isLaidOut { dirty.formUnion(underlays.keys) }
+    let oldAccess = access
+    if isWhole || isViewChanged || !services.planned.isEmpty {
+      access = NodeAccess(view, cluster: cluster, services.index, objects)
+    }
+    if isWhole || isLaidOut || access != oldAccess { dirty.formUnion(underlays.keys) }
     let mayMove = changed?.contains { $0.type == .pods || $0.type == .nodes } != false
     place(
       isWhole ? nil : services.planned.union(mayMove ? floating : []), services, allocators)
@@ -125,6 +131,9 @@ public struct NodeNetworkPlanner: Sendable {
     isStale = false
     return actions.sorted { $0.key < $1.key }.flatMap(\.value)
   }
+
+  /// The namespaces and calling Services of all Pods.
+  public var callers: Callers { access.callers(hosts.keys.flatMap(pods.pods(on:)), host: []) }
 
   private mutating func forget() {
     pods = NodePods(namespace: pods.namespace)
@@ -233,7 +242,8 @@ public struct NodeNetworkPlanner: Sendable {
       var number = UInt32(truncatingIfNeeded: StableHash.of("\(cluster)/\(slice.name)")) & 0xff_ffff
       while number == 0 || !networks.insert(number).inserted { number = (number + 1) & 0xff_ffff }
       return Common(
-        name: slice.name, overlay: network.overlay, cidr: cidr, block: block, network: number,
+        name: slice.name, overlay: network.overlay, cidr: cidr, ipv6Cidr: network.ipv6Cidr,
+        block: block, network: number,
         namespaces: namespaces.filter { $0.value == slice.name }.keys.sorted(),
         gateways: gateways(of: slice.name, in: block))
     }
@@ -325,20 +335,22 @@ public struct NodeNetworkPlanner: Sendable {
     guard let service, let slice = service.export?.slice, let allocator = allocators[slice] else {
       return []
     }
+    let prefix = common.first { $0.name == slice }?.ipv6Cidr
     return service.endpoints.compactMap { endpoint in
       let ports = endpoint.ports.applied(to: service.ports)
       let place = pods.place(of: endpoint.address)
       let home = endpoint.node.isEmpty ? place?.node : endpoint.node
       guard let node = home ?? carrier(to: endpoint.address),
-        let address = allocator.allocations[.endpoint(service.service, endpoint.name)],
-        address.family == endpoint.address.family,
+        let allocated = allocator.allocations[.endpoint(service.service, endpoint.name)],
+        let address = allocated.family == endpoint.address.family
+          ? allocated : prefix?.embedding(allocated),
         // Without ports there, every port would be open.
         !ports.isEmpty || service.ports.isEmpty
       else { return nil }
       return Placed(
         slice: slice, node: node, pod: place.map { "\($0.pod)" } ?? "",
         service: service.service, address: address, target: endpoint.address,
-        ports: ports.map { Self.json($0) }, isOutside: home == nil)
+        ports: ports, isOutside: home == nil)
     }
   }
 
@@ -388,13 +400,14 @@ public struct NodeNetworkPlanner: Sendable {
     var sources: Set<IPAddress> = []
     var count = Count()
     var optedOut: [String] = []
-    for (key, pod) in pods.pods(on: node) where namespaces[key.namespace] == slice.name {
+    let members = pods.pods(on: node).filter { namespaces[$0.key.namespace] == slice.name }
+    for (key, pod) in members {
       if pod.isOptedOut {
         optedOut.append("\(key)")
       } else {
         // Also what has a link of its own: the ClusterIP of an import leads over the node.
         let all = pod.addresses + (pod.usesHostNetwork ? hosts[node] ?? [] : [])
-        let own = all.filter { $0.family == slice.cidr.network.family }
+        let own = all.filter { slice.ipv6Cidr != nil || $0.family == slice.cidr.network.family }
         sources.formUnion(own)
         guard pod.usesHostNetwork || slice.overlay == .service else { continue }
         if own.isEmpty { count.without += all.isEmpty ? 0 : 1 } else { count.with += 1 }
@@ -413,13 +426,22 @@ public struct NodeNetworkPlanner: Sendable {
     let here = (servicesByNode[node] ?? []).flatMap { endpoints[$0] ?? [] }
       .filter { $0.node == node && $0.slice == slice.name }.sorted { $0.address < $1.address }
     let isPod = slice.overlay == .pod
+    let filter = access.filter(
+      of: slice.name, slice.overlay, pods: members.filter { !$0.pod.isOptedOut },
+      host: hosts[node] ?? [],
+      endpoints: here.map {
+        ExportedEndpoint(
+          slice: $0.slice, service: $0.service, address: $0.address, target: $0.target,
+          ports: $0.ports)
+      })
     return .object([
       "name": .string(slice.name), "overlay": .string(slice.overlay.rawValue),
       "cidr": .string("\(slice.cidr)"), "block": .string("\(slice.block)"),
       "network": .integer(Int64(slice.network)), "tunnelMTU": .integer(Self.tunnelMTU),
       "nodeAddress": .string("\(address)"),
       "chunk": slice.chunks[node].map { .string("\($0)") },
-      "gateways": .array(gateways),
+      "gateways": .array(gateways), "access": filter?.json,
+      "ipv6Cidr": slice.ipv6Cidr.map { .string("\($0)") },
       "namespaces": isPod ? .array(slice.namespaces.map { .string($0) }) : nil,
       "optedOut": isPod && !optedOut.isEmpty ? .array(optedOut.map { .string($0) }) : nil,
       "sources": .array(sources.sorted().map { .string("\($0)") }),
@@ -427,7 +449,7 @@ public struct NodeNetworkPlanner: Sendable {
         here.map {
           .object([
             "address": .string("\($0.address)"), "target": .string("\($0.target)"),
-            "service": .string("\($0.service)"), "ports": .array($0.ports),
+            "service": .string("\($0.service)"), "ports": .array($0.ports.map { Self.json($0) }),
             "pod": isPod && !$0.pod.isEmpty ? .string($0.pod) : nil,
             "outside": $0.isOutside ? true : nil,
           ])

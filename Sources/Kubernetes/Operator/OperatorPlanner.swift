@@ -38,7 +38,7 @@ public struct OperatorPlanner: Sendable {
 
   /// Types that are watched for it.
   public static let watched: [ResourceType] = [
-    .networkPolicies, .resourceQuotas, .clusterProperties, .configMaps,
+    .networkPolicies, .limitRanges, .resourceQuotas, .clusterProperties, .configMaps,
   ]
 
   /// Returns the actions that bring the cluster's objects to the desired state.
@@ -72,7 +72,7 @@ public struct OperatorPlanner: Sendable {
     kept = ObjectDiffer.actions(
       desired.filter { objects.isServed($0.id.type) }, observed: objects,
       managed: objects.isComplete(.namespaces)
-        ? [.networkPolicies, .resourceQuotas, .clusterProperties] : [])
+        ? [.networkPolicies, .resourceQuotas, .limitRanges, .clusterProperties] : [])
     kept += ClusterDNSPlanner.actions(
       configuration.dns, zones: configuration.zones,
       servers: ClusterDNSPlanner.servers(objects, namespace: configuration.namespace), objects)

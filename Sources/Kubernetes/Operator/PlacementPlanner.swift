@@ -1,7 +1,7 @@
 internal import Base
 public import Slices
 
-/// The settings that slices want their namespaces to carry here: labels, and a ResourceQuota each. Both go when the
+/// The settings that slices want their namespaces to carry here: labels, a ResourceQuota and a LimitRange. They go when the
 /// namespace leaves the slice.
 public enum PlacementPlanner {
   /// Returns the desired labels and quotas of namespaces.
@@ -10,9 +10,11 @@ public enum PlacementPlanner {
   public static func desired(
     _ view: ClustersetView, namespaces: [String: String], _ objects: ClusterObjects
   ) -> [DesiredObject] {
-    objects.all(.namespaces).flatMap { namespace -> [DesiredObject] in
+    let counts = Dictionary(namespaces.values.map { ($0, 1) }, uniquingKeysWith: +)
+    return objects.all(.namespaces).flatMap { namespace -> [DesiredObject] in
       let slice = namespaces[namespace.name].flatMap { view.slices[$0] }
-      return labels(slice, namespace) + quota(slice, namespace)
+      return labels(slice, namespace)
+        + (slice.map { resources($0, namespace.name, of: counts[$0.name] ?? 1) } ?? [])
     }
   }
 
@@ -25,16 +27,28 @@ public enum PlacementPlanner {
     return [DesiredObject(.namespaces, namespace.key, labels: labels, extent: .fields)]
   }
 
-  private static func quota(
-    _ slice: SliceView?, _ namespace: KubernetesObject
-  ) -> [DesiredObject] {
-    guard let slice, !slice.placement.quotas.isEmpty else { return [] }
-    let hard: [String: JSON?] = slice.placement.quotas.mapValues { .string($0.description) }
-    return [
-      DesiredObject(
-        .resourceQuotas,
-        ObjectKey(namespace: namespace.name, name: NetworkPolicyPlanner.name(of: slice.name)),
-        labels: [ObjectNames.slice: slice.name], ["spec": ["hard": .object(hard)]])
-    ]
+  /// A total is divided equally among the members, then among the `count` namespaces here. So it holds in a partition too.
+  private static func resources(_ slice: SliceView, _ namespace: String, of count: Int)
+    -> [DesiredObject]
+  {
+    let parts = count * slice.members.count { !$0.namespaces.isEmpty }
+    let shares = slice.placement.totalQuotas.map {
+      (
+        $0,
+        $1.divided(by: parts, allowsFraction: ["cpu", "requests.cpu", "limits.cpu"].contains($0))
+      )
+    }
+    let hard = slice.placement.quotas.merging(shares) { $0.millis < $1.millis ? $0 : $1 }
+    var limits: JSON = ["type": "Container"]
+    for (name, values) in slice.placement.limits {
+      limits[name] = .texts(values.mapValues(\.description))
+    }
+    func object(_ type: ResourceType, _ spec: JSON) -> [DesiredObject] {
+      let key = ObjectKey(namespace: namespace, name: NetworkPolicyPlanner.name(of: slice.name))
+      return [DesiredObject(type, key, labels: [ObjectNames.slice: slice.name], ["spec": spec])]
+    }
+    return
+      (hard.isEmpty ? [] : object(.resourceQuotas, ["hard": .texts(hard.mapValues(\.description))]))
+      + (slice.placement.limits.isEmpty ? [] : object(.limitRanges, ["limits": [limits]]))
   }
 }

@@ -15,11 +15,17 @@ public enum MirrorPlanner {
     public var addresses: [String]
     /// Node IDs in hexadecimal digits with their phases.
     public var nodes: [(node: String, phase: String, acts: Bool)]
+    /// Whether a peer answers that has not lost its API server.
+    public var hasAPIServer: Bool
+
+    var isHeard: Bool { phase == "Alive" || phase == "Degraded" }
 
     public init(
       cluster: String, phase: String, roundTrip: String = "", version: String = "",
-      addresses: [String] = [], nodes: [(node: String, phase: String, acts: Bool)] = []
+      addresses: [String] = [], nodes: [(node: String, phase: String, acts: Bool)] = [],
+      hasAPIServer: Bool = false
     ) {
+      self.hasAPIServer = hasAPIServer
       self.cluster = cluster
       self.phase = phase
       self.roundTrip = roundTrip
@@ -28,7 +34,9 @@ public enum MirrorPlanner {
       self.nodes = nodes
     }
 
-    public static func == (a: Self, b: Self) -> Bool { a.json == b.json }
+    public static func == (a: Self, b: Self) -> Bool {
+      a.json == b.json && a.hasAPIServer == b.hasAPIServer
+    }
     public func hash(into hasher: inout Hasher) { hasher.combine(json) }
 
     fileprivate var json: JSON {
@@ -44,7 +52,7 @@ public enum MirrorPlanner {
     }
   }
 
-  public static let managed: [ResourceType] = [.slices, .clusterPeers]
+  public static let managed: [ResourceType] = [.slices, .clusterPeers, .clusterProfiles]
   static let problemLimit = 256
 
   /// Returns the objects that mirror this cluster's slices and the admitted clusters.
@@ -63,7 +71,7 @@ public enum MirrorPlanner {
     let members = peers.sorted { $0.cluster < $1.cluster }.map { facts -> DesiredObject in
       let key = ObjectKey(name: facts.cluster)
       let observed = objects[ObjectID(.clusterPeers, key)]
-      let isHeard = facts.phase == "Alive" || facts.phase == "Degraded"
+      let isHeard = facts.isHeard
       var status = facts.json
       status["conditions"] = [
         Condition(

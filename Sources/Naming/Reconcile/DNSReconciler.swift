@@ -66,17 +66,18 @@ public struct DNSReconciler: Sendable {
       var sources =
         input.sources[slice.name]
         ?? NameSources(reachability: Reachability(local: input.cluster))
-      sources.reachability = sources.reachability.whatCounts(for: slice.dns.policy)
       let beside = Set(combinations.filter { $0.contains(slice.name) }.joined())
       sources.otherMemberships = memberships.filter {
         $0.slice != slice.name && beside.contains($0.slice)
       }.map(\.member)
-      let changed = (change?.services[slice.name] ?? []).union(input.changed)
+      var changed = (change?.services[slice.name] ?? []).union(input.changed)
       var kept: SliceNames?
       if let old = made[slice.name], let change, !change.slices.contains(slice.name),
-        old.reachability == sources.reachability, old.otherMemberships == sources.otherMemberships
+        let shifted = sources.reachability.changes(since: old.reachability),
+        old.otherMemberships == sources.otherMemberships
       {
         kept = old.names
+        changed.formUnion(shifted)
       }
       let names =
         kept.flatMap { changed.isEmpty ? $0 : nil }

@@ -44,15 +44,24 @@ struct ServiceNames: Sendable {
 
     mutating func build(aliases: [String]) {
       let selection = EndpointSelection(
-        service, dns: view.dns, reachability: sources.reachability)
-      let selected = selection.clusters.compactMap { service.export(of: $0) }
+        service, in: view, reachability: sources.reachability)
+      let selected = selection.clusters.compactMap { service.export(of: $0) }.map { export in
+        var part = export
+        part.endpoints = selection.endpoints(of: export.cluster, among: export.endpoints)
+        return part
+      }
       let isShadowed = isShadowed
       let pods = isShadowed ? [:] : addPods(keptLast: selection.keptLast)
       var record = NameRecords()
       var targets: [Target] = []
       if service.type == .headless {
         record.addresses = selected.flatMap { $0.endpoints.filter(\.ready).map(\.address) }
-        targets = selected.flatMap { pods[$0.cluster] ?? [] }
+        // A Pod with both families is one target.
+        var seen: Set<[UInt8]> = []
+        targets = selected.flatMap { export in
+          export.endpoints.compactMap { pods[export.cluster]?[$0.address] }
+        }
+        .filter { seen.insert($0.name).inserted }
         // Headless without a ready endpoint: the name does not exist (KEP-1645).
         if record.addresses.isEmpty { return }
       } else {
@@ -111,10 +120,10 @@ struct ServiceNames: Sendable {
     /// `pod.cluster.svc.ns.svc` for each ready endpoint that can be reached; an endpoint without a
     /// hostname goes by its address with dashes.
     ///
-    /// - Returns: relative names by cluster, in the order of the endpoints.
-    private mutating func addPods(keptLast: Bool) -> [String: [Target]] {
+    /// - Returns: relative names by cluster and address.
+    private mutating func addPods(keptLast: Bool) -> [String: [IPAddress: Target]] {
       guard let base = NameTableBuilder.wire(base) else { return [:] }
-      var out: [String: [Target]] = [:]
+      var out: [String: [IPAddress: Target]] = [:]
       for export in service.exports
       where keptLast || sources.reachability.canReach(export.cluster) {
         guard let parent = NameTableBuilder.wire([export.cluster], before: base) else { continue }
@@ -127,8 +136,8 @@ struct ServiceNames: Sendable {
             continue
           }
           names.add(wire, [.slice, .clusterset]) { $0.addresses.append(endpoint.address) }
-          out[export.cluster, default: []].append(
-            Target(name: wire, ownPorts: isDirect ? endpoint.ports.applied(to: export.ports) : nil))
+          out[export.cluster, default: [:]][endpoint.address] = Target(
+            name: wire, ownPorts: isDirect ? endpoint.ports.applied(to: export.ports) : nil)
           reverse[endpoint.address] = wire
         }
       }

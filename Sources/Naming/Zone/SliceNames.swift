@@ -7,8 +7,8 @@ public final class SliceNames: Sendable {
   public let slice: String
   /// The time to live, in seconds.
   public let ttl: UInt32
-  /// The address range that has PTR names; `nil` with overlay `none`.
-  public let cidr: IPPrefix?
+  /// The address ranges that have PTR names; none with overlay `none`.
+  public let ranges: [IPPrefix]
   private let services: [ServiceName: ServiceNames]
   private let aliases: Set<ServiceAlias>
   private let pages: NamePages
@@ -26,7 +26,7 @@ public final class SliceNames: Sendable {
   ) {
     slice = view.name
     ttl = UInt32(clamping: view.dns.ttl.milliseconds / 1000)
-    cidr = view.network?.cidr
+    ranges = view.network?.ranges ?? []
     aliases = Set(view.aliases)
     var touched = changed
     if let old {

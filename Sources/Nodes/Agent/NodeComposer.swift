@@ -38,7 +38,7 @@ public enum NodeComposer {
           })
         else { continue }
         var out: JSON = ["nodeAddress": own["address"] ?? .null]
-        for field in ["name", "overlay", "cidr", "block", "network", "tunnelMTU"] {
+        for field in ["name", "overlay", "cidr", "ipv6Cidr", "block", "network", "tunnelMTU"] {
           out[field] = slice[field]
         }
         // A flow from elsewhere takes any gateway, also one that is meant for another of them.

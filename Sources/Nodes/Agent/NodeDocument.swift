@@ -35,6 +35,10 @@ public struct NodeDocument: Hashable, Sendable {
     public var optedOut: [String]
     /// Overlay `pod`: this node's addresses for Pods.
     public var chunk: IPPrefix?
+    /// The filter; `nil` if the slice has no access rules in force.
+    public var access: AccessFilter?
+    /// Whether the document has the slice twice, once for each family.
+    public var isDualStack = false
   }
 
   public struct Neighbour: Hashable, Sendable {
@@ -85,10 +89,43 @@ public struct NodeDocument: Hashable, Sendable {
       throw Problem(description: "slices: a list of at most \(Self.sliceLimit)")
     }
     slices = []
-    for item in list { slices.append(try Self.checked(try Self.slice(item), underlay.family)) }
-    guard Set(slices.map(\.name)).count == slices.count,
-      Set(slices.map(\.network)).count == slices.count
+    for item in list {
+      for slice in try Self.families(item) {
+        slices.append(try Self.checked(slice, underlay.family))
+      }
+    }
+    guard Set(slices.map(\.name)).count == list.count,
+      Set(slices.map(\.network)).count == list.count
     else { throw Problem(description: "slices: two with one name or one network") }
+  }
+
+  /// Links of Pods have one family, so the twin always has overlay `service`.
+  private static func families(_ json: JSON) throws(Problem) -> [Slice] {
+    let first = try slice(json)
+    guard json["ipv6Cidr"] != nil else { return [first] }
+    let prefix = try read(json, "ipv6Cidr") {
+      IPPrefix($0).flatMap { $0.canEmbed && first.family == .v4 ? $0 : nil }
+    }
+    var twin = first
+    (twin.overlay, twin.chunk) = (.service, nil)
+    (twin.cidr, twin.block) = (prefix.embedding(first.cidr), prefix.embedding(first.block))
+    twin.nodeAddress = prefix.embedding(first.nodeAddress)
+    for index in twin.gateways.indices {
+      twin.gateways[index].address = prefix.embedding(first.gateways[index].address)
+    }
+    for index in twin.nodes.indices {
+      twin.nodes[index].address = prefix.embedding(first.nodes[index].address)
+    }
+    return [first, twin].map { whole in
+      var part = whole
+      part.isDualStack = true
+      part.sources.removeAll { $0.family != whole.family }
+      part.endpoints.removeAll { $0.address.family != whole.family }
+      for index in part.nodes.indices {
+        part.nodes[index].behind.removeAll { $0.network.family != whole.family }
+      }
+      return part
+    }
   }
 
   private static func slice(_ json: JSON) throws(Problem) -> Slice {
@@ -119,7 +156,8 @@ public struct NodeDocument: Hashable, Sendable {
       },
       endpoints: try list(json, "endpoints", endpoint),
       namespaces: (json["namespaces"]?.array ?? []).compactMap(\.string),
-      optedOut: (json["optedOut"]?.array ?? []).compactMap(\.string), chunk: chunk)
+      optedOut: (json["optedOut"]?.array ?? []).compactMap(\.string), chunk: chunk,
+      access: json["access"].map(AccessFilter.init))
   }
 
   /// One address of another family would make the kernel refuse the rules of all slices.
@@ -211,6 +249,11 @@ public struct NodeDocument: Hashable, Sendable {
 
 extension NodeDocument.Slice {
   public var family: IPAddress.Family { cidr.network.family }
+
+  var isTwin: Bool { isDualStack && family == .v6 }
+
+  /// Tells the nftables sets of the two families apart.
+  var key: String { isTwin ? name + "_6" : name }
   /// The device that leads to the cluster's other nodes and gateways; a long name gets a hash.
   public var device: String { "sx" + tunnelDevice.dropFirst(2) }
   /// The gateway's, made by its process.

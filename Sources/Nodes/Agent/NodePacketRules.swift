@@ -47,18 +47,19 @@ public enum NodePacketRules {
     var forward: [String] = []
     var clamp: [String] = []
     for slice in document.slices.sorted(by: { $0.name < $1.name }) {
-      clamp += clamping(slice, mtu[slice.name] ?? slice.tunnelMTU)
+      let match = slice.isDualStack ? slice.family.nftMatch + " " : ""
+      clamp += clamping(slice, mtu[slice.name] ?? slice.tunnelMTU).map { match + $0 }
       switch document.role {
       case .gateway: forward += gateway(slice)
       case .node:
         let endpoints = EndpointRules(
-          slice: slice.name, block: slice.block, targets(slice, attachments))
-        sets += self.sets(slice, endpoints, attachments.filter { $0.slice == slice.name })
+          slice: slice.key, block: slice.block, targets(slice, attachments))
+        sets += self.sets(slice, endpoints, attachments.filter { $0.slice == slice.key })
         tracking += endpoints.tracking
         prerouting += endpoints.translation
         postrouting += source(slice)
         forward +=
-          slice.overlay == .service ? service(slice) : pod(slice)
+          (slice.overlay == .service ? service(slice) : pod(slice)).map { match + $0 }
       }
     }
     let chains = [
@@ -76,11 +77,23 @@ public enum NodePacketRules {
           "input", "filter hook input priority filter; policy drop",
           [
             "iifname \"lo\" accept", "ct state established,related accept",
-            "meta l4proto { icmp, ipv6-icmp } accept",
+            "meta l4proto { icmp, icmpv6 } accept",
           ])
       ]
     let body = (sets + chains + input).joined()
     return "table \(table)\ndelete table \(table)\ntable \(table) {\n\(body)}\n"
+  }
+
+  static func access(_ document: NodeDocument, attachments: [Attachment]) -> AccessScript {
+    var script = AccessScript(isHost: false)
+    for slice in document.slices {
+      var filter = slice.access
+      for link in attachments where link.slice == slice.key {
+        filter?.add(link.address, toPod: "\(link.namespace)/\(link.pod)")
+      }
+      script.add(filter, slice: slice.name, device: slice.device, block: slice.block)
+    }
+    return script
   }
 
   private static func family(_ slice: NodeDocument.Slice) -> String {
@@ -88,7 +101,7 @@ public enum NodePacketRules {
   }
 
   private static func icmp(_ slice: NodeDocument.Slice) -> String {
-    slice.family == .v4 ? "icmp" : "ipv6-icmp"
+    slice.family == .v4 ? "icmp" : "icmpv6"
   }
 
   private static func sets(
@@ -96,9 +109,9 @@ public enum NodePacketRules {
   ) -> [String] {
     let type = slice.family == .v4 ? "ipv4_addr" : "ipv6_addr"
     return [
-      set("set src-\(slice.name)", ["type \(type)"], slice.sources.sorted().map { "\($0)" }),
+      set("set src-\(slice.key)", ["type \(type)"], slice.sources.sorted().map { "\($0)" }),
       set(
-        "set pods-\(slice.name)", ["type ifname . \(type)"],
+        "set pods-\(slice.key)", ["type ifname . \(type)"],
         attachments.map { "\"\($0.id.device)\" . \($0.address)" }.sorted()),
     ] + endpoints.collections.map { set($0.head, $0.lines, $0.elements) }
   }
@@ -108,7 +121,7 @@ public enum NodePacketRules {
     _ slice: NodeDocument.Slice, _ attachments: [Attachment]
   ) -> [EndpointRules.Endpoint] {
     let links = Dictionary(
-      attachments.filter { $0.slice == slice.name }.map {
+      attachments.filter { $0.slice == slice.key }.map {
         ("\($0.namespace)/\($0.pod)", $0.address)
       },
       uniquingKeysWith: { $1 })
@@ -121,7 +134,7 @@ public enum NodePacketRules {
   /// What comes from the node's own network has no address in the slice but the node's.
   private static func source(_ slice: NodeDocument.Slice) -> [String] {
     let ip = family(slice)
-    let own = "iifname \"\(agentLink)\" \(ip) saddr @src-\(slice.name)"
+    let own = "iifname \"\(agentLink)\" \(ip) saddr @src-\(slice.key)"
     let to = "snat \(ip) to \(slice.nodeAddress)"
     return [
       "oifname \"\(slice.device)\" \(own) \(to)",
@@ -141,29 +154,29 @@ public enum NodePacketRules {
       "\(device) ct status dnat meta l4proto \(icmp(slice)) accept",
     ] + exported(slice, "\(device) ct status dnat") + NodeRules.refusal(device) + [
       "\(link) oifname \"\(slice.device)\" ct direction reply ct state established,related accept",
-      "\(link) \(ip) saddr @src-\(slice.name) oifname \"\(slice.device)\" \(ip) daddr "
+      "\(link) \(ip) saddr @src-\(slice.key) oifname \"\(slice.device)\" \(ip) daddr "
         + "\(slice.cidr) accept",
       // An endpoint of this node for a client of this node, both ways.
       "\(link) ct status dnat ct direction reply ct original \(ip) daddr \(slice.block) accept",
     ]
       + exported(
         slice,
-        "\(link) \(ip) saddr @src-\(slice.name) ct status dnat ct original \(ip) daddr \(slice.block)"
+        "\(link) \(ip) saddr @src-\(slice.key) ct status dnat ct original \(ip) daddr \(slice.block)"
       )
   }
 
   private static func exported(_ slice: NodeDocument.Slice, _ match: String) -> [String] {
-    EndpointRules.accepting(match, slice: slice.name, family: slice.family)
+    EndpointRules.accepting(match, slice: slice.key, family: slice.family)
   }
 
   /// Addresses stay as they are; a Pod's link carries its own address only.
   private static func pod(_ slice: NodeDocument.Slice) -> [String] {
     let ip = family(slice)
-    let from = "iifname . \(ip) saddr @pods-\(slice.name)"
-    let to = "oifname . \(ip) daddr @pods-\(slice.name)"
+    let from = "iifname . \(ip) saddr @pods-\(slice.key)"
+    let to = "oifname . \(ip) daddr @pods-\(slice.key)"
     let device = "\"\(slice.device)\""
     let remote = "iifname \(device) \(ip) saddr \(slice.cidr)"
-    let members = "iifname \"\(agentLink)\" \(ip) saddr @src-\(slice.name)"
+    let members = "iifname \"\(agentLink)\" \(ip) saddr @src-\(slice.key)"
     return [
       "\(remote) \(to) accept",
       "\(from) oifname \(device) \(ip) daddr \(slice.cidr) accept",

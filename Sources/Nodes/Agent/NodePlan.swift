@@ -1,10 +1,13 @@
 public import Base
+internal import Slices
 
 /// The kernel items and packet rules that follow from the document of a node or a gateway.
 public struct NodePlan: Hashable, Sendable {
   public var items: Set<KernelItem>
   /// The rules for `nft -f -`, in the agent's namespace.
   public var rules: String
+  /// The access filters, for the same namespace; `nil` without any.
+  public var accessRules: String?
   /// The rules for the node's own namespace.
   public var hostRules: String
   /// The link from the node's own network to the agent's and back.
@@ -35,6 +38,8 @@ public struct NodePlan: Hashable, Sendable {
     mtu = [:]
     var document = document
     let taken = Self.taken(document, networks)
+    // A cluster without IPv6 takes part in a dual-stack slice with IPv4.
+    if missing != nil { document.slices.removeAll(where: \.isTwin) }
     for slice in document.slices {
       if slice.family == .v6, let missing {
         unserved[slice.name] = missing
@@ -71,6 +76,8 @@ public struct NodePlan: Hashable, Sendable {
       }
     }
     rules = NodePacketRules.script(document, mtu: mtu, attachments: attachments)
+    let access = NodePacketRules.access(document, attachments: attachments)
+    accessRules = access.isEmpty ? nil : access.text
     hostRules = NodePacketRules.hostScript(document)
     link =
       document.role == .gateway

@@ -11,6 +11,8 @@ public struct NodeStatus: Hashable, Sendable {
   public var unserved: [String: String]
   /// Digest of the document that is in force; empty: there was none yet.
   public var document: String
+  /// `AccessCounts.json` of this node.
+  public var access: JSON?
 
   /// An agent that left its file alone for longer is not there.
   public static let silenceSeconds = 60
@@ -19,7 +21,11 @@ public struct NodeStatus: Hashable, Sendable {
 
   public static func path(forDocument path: String) -> String { path + ".status" }
 
-  public init(problem: String = "", unserved: [String: String] = [:], document: String = "") {
+  public init(
+    problem: String = "", unserved: [String: String] = [:], document: String = "",
+    access: JSON? = nil
+  ) {
+    self.access = access
     self.problem = String(problem.prefix(Condition.messageLimit))
     self.unserved = unserved
     self.document = document
@@ -33,13 +39,14 @@ public struct NodeStatus: Hashable, Sendable {
   public init(_ json: JSON) {
     self.init(
       problem: json["problem"]?.string ?? "", unserved: json["unserved"]?.texts ?? [:],
-      document: json["document"]?.string ?? "")
+      document: json["document"]?.string ?? "", access: json["access"])
   }
 
   public var json: JSON {
-    [
+    .object([
       "problem": .string(problem), "unserved": .texts(unserved), "document": .string(document),
-    ]
+      "access": access,
+    ])
   }
 
   /// A summary of the problems for people; empty if all is as it should be.

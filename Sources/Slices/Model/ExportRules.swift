@@ -19,7 +19,7 @@ public struct ExportRules: Hashable, Sendable {
     }
 
     fileprivate func covers(_ service: ServiceName) -> Bool {
-      services.contains { $0 == "*" || $0 == "\(service.namespace)/*" || $0 == service.description }
+      ServicePattern.all(matching: service).contains(where: services.contains)
     }
   }
 
@@ -51,8 +51,7 @@ extension ExportRules: SliceSection {
     for (value, path) in reader.list("rules", limit: Self.ruleLimit) {
       var rule = FieldReader(value, at: path, errors: reader.errors)
       let services = rule.texts(
-        "services", limit: Self.entryLimit, allowed: "namespace/name, namespace/* or *",
-        Self.pattern)
+        "services", limit: Self.entryLimit, allowed: ServicePattern.rule, ServicePattern.valid)
       if rule.isAbsent("services") { rule.missing("services", allowed: "[namespace/name, ...]") }
       let clusters = rule.texts("clusters", limit: Self.entryLimit, allowed: "names of clusters") {
         NameRules.isLabel($0) ? $0 : nil
@@ -66,17 +65,6 @@ extension ExportRules: SliceSection {
     servicesPerCluster =
       reader.integer("servicesPerCluster", in: 1...LocalServices.serviceLimit)
       ?? Self.defaultServicesPerCluster
-  }
-
-  private static func pattern(_ text: String) -> String? {
-    let parts = text.split(separator: "/", omittingEmptySubsequences: false).map { String($0) }
-    switch parts.count {
-    case 1: return text == "*" ? text : nil
-    case 2:
-      return NameRules.isLabel(parts[0]) && (parts[1] == "*" || NameRules.isLabel(parts[1]))
-        ? text : nil
-    default: return nil
-    }
   }
 
   func write(_ writer: inout FieldWriter) {

@@ -34,6 +34,8 @@ struct FieldReader {
     return value
   }
 
+  func isNull(_ name: String) -> Bool { fields.contains { $0.name == name && $0.value == .null } }
+
   func isAbsent(_ name: String) -> Bool {
     fields.allSatisfy { $0.name != name || $0.value == .null }
   }
@@ -184,6 +186,13 @@ struct FieldReader {
       errors.add(
         path(of: Self.bare(field.name)), "unknown field\(hint)",
         allowed: known.sorted().joined(separator: ", "))
+    }
+  }
+
+  /// For maps in which an absent field means "all": a template that left a value empty must not mean that.
+  func refuseEmptyFields() {
+    for field in fields where field.value == .null || field.value == [] {
+      report(Self.bare(field.name), "is empty; leave the field out to match all")
     }
   }
 

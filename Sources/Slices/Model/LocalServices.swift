@@ -242,7 +242,7 @@ extension LocalService {
       endpoint.refuseUnknownFields()
       guard let address else { continue }
       let parsed = Endpoint(address: address, hostname: hostname, ready: ready)
-      if names.insert(parsed.name).inserted {
+      if names.insert("\(address.family.bits) \(parsed.name)").inserted {
         endpoints.append(parsed)
       } else {
         errors.add(path, "the endpoint \(parsed.name) is listed twice")

@@ -31,6 +31,25 @@ public struct ResourceQuantity: Hashable, Sendable, CustomStringConvertible {
     description = written
   }
 
+  /// The value in thousandths.
+  public var millis: Int128 {
+    let digits = description.prefix(while: \.isNumber)
+    let (number, suffix) = (Int128(digits) ?? 0, String(description.dropFirst(digits.count)))
+    if let step = Self.binary.firstIndex(of: suffix) { return (number * 1000) << (10 * step) }
+    return (0..<(Self.decimal.firstIndex(of: suffix) ?? 0)).reduce(number) { value, _ in
+      value * 1000
+    }
+  }
+
+  /// Returns one of `count` equal parts, rounded down to a thousandth or to a whole number.
+  public func divided(by count: Int, allowsFraction: Bool) -> ResourceQuantity {
+    let part = millis / Int128(max(1, count))
+    if allowsFraction, let exact = Self("\(part)m") { return exact }
+    let whole = part / 1000
+    return Self(description.hasSuffix("i") && whole >= 1024 ? "\(whole / 1024)Ki" : "\(whole)")
+      ?? self
+  }
+
   /// The largest suffix that leaves a whole number; a fraction smaller than 10^-3 is rounded up.
   private static func decimalText(_ digits: Int64, exponent: Int) -> String? {
     guard digits > 0 else { return "0" }

@@ -12,6 +12,8 @@ public struct SliceManifest: Hashable, Sendable {
   public var dns: SliceDNS
   public var placement: SlicePlacement
   public var exportRules: ExportRules
+  public var traffic = SliceTraffic()
+  public var access = SliceAccess()
 
   public static let kind = "Slice"
 
@@ -57,6 +59,15 @@ public struct SliceManifest: Hashable, Sendable {
     dns = Self.read("dns", &spec) ?? SliceDNS()
     placement = Self.read("placement", &spec) ?? SlicePlacement()
     exportRules = Self.read("exports", &spec) ?? ExportRules()
+    traffic = Self.read("traffic", &spec) ?? SliceTraffic()
+    access = Self.read("access", &spec) ?? SliceAccess()
+    if spec.isNull("access") {
+      spec.report("access", "is empty; leave it out to allow all connections")
+    }
+    if access.mode != .off, network.overlay == .none {
+      spec.report(
+        "access", "cannot be enforced with overlay none, whose packets Starling does not carry")
+    }
     spec.refuseUnknownFields()
     reader.refuseUnknownFields()
     checkMembers(spec)
@@ -130,6 +141,8 @@ public struct SliceManifest: Hashable, Sendable {
     put("dns", dns)
     put("placement", placement)
     put("exports", exportRules)
+    put("traffic", traffic)
+    put("access", access)
     return [
       "apiVersion": .string(Manifest.apiVersion), "kind": .string(Self.kind),
       "metadata": ["name": .string(name)], "spec": spec.value,

@@ -14,6 +14,9 @@ public struct MemberGateway: Hashable, Sendable {
   public var type: Exposure
   /// The number of gateway replicas: 1...8, default 2.
   public var replicas: Int
+  /// The labels of the nodes that may run gateways. It is the member's field `gatewayNodes`, because release 0.1.0 refuses
+  /// new fields inside `gateway`.
+  public var nodeLabels: [String: String] = [:]
 
   public static let replicaRange = 1...8
   public static let defaultReplicas = 2
@@ -77,6 +80,11 @@ extension SliceMember: SliceSection {
     block = reader.integer("block", in: 0...BlockLayout.clusterRange.upperBound - 1)
     rank = reader.integer("rank", in: 1...Self.greatestRank)
     gateway = MemberGateway()
+    gateway.nodeLabels = reader.textMap("gatewayNodes", limit: 16)
+    if !gateway.nodeLabels.allSatisfy({ LabelRules.isKey($0.key) && LabelRules.isValue($0.value) })
+    {
+      reader.report("gatewayNodes", "is not valid", allowed: "Kubernetes labels")
+    }
     if var gateway = reader.map("gateway") {
       self.gateway.type = gateway.choice("type", of: MemberGateway.Exposure.self) ?? .nodePort
       self.gateway.replicas =
@@ -90,6 +98,7 @@ extension SliceMember: SliceSection {
     writer.put("namespaces", namespaces)
     if let block { writer.put("block", .integer(Int64(block))) }
     if let rank { writer.put("rank", .integer(Int64(rank))) }
+    writer.put("gatewayNodes", gateway.nodeLabels)
     writer.put("gateway", gateway, default: MemberGateway()) {
       ["type": .string($0.type.rawValue), "replicas": .integer(Int64($0.replicas))]
     }

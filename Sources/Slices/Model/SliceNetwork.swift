@@ -57,6 +57,8 @@ public enum SliceOverlay: String, CaseIterable, Hashable, Sendable {
 public struct SliceNetwork: Hashable, Sendable {
   /// The slice's address range; `nil` only with overlay `none`.
   public var cidr: IPPrefix?
+  /// The prefix of the IPv6 addresses of a dual-stack slice, whose `cidr` is IPv4.
+  public var ipv6Cidr: IPPrefix?
   /// The limit of clusters in the slice: 2...1024, default 16; sets the block size.
   public var maxClusters: Int
   public var topology: Topology
@@ -87,12 +89,33 @@ extension SliceNetwork: SliceSection {
       reader.integer("maxClusters", in: BlockLayout.clusterRange) ?? Self.defaultMaxClusters
     topology = Topology(reading: &reader)
     cidr = Self.readCIDR(&reader)
+    ipv6Cidr = reader.parsed(
+      "ipv6Cidr", allowed: "a ULA prefix of at most 96 bits, such as fd11::/64"
+    ) {
+      IPPrefix($0).flatMap { $0.canEmbed ? $0 : nil }
+    }
+    if ipv6Cidr != nil, cidr?.network.family != .v4 {
+      reader.report("ipv6Cidr", "needs an IPv4 cidr beside it")
+    }
+    readSubnetSize(&reader)
     if let cidr, BlockLayout(cidr: cidr, maxClusters: maxClusters) == nil {
       reader.report(
         "maxClusters", "\(maxClusters) blocks of \(cidr) would be too small",
         allowed: "blocks of at least \(1 << BlockLayout.minimumHostBits) addresses")
     } else if cidr == nil, overlay != .none, reader.isAbsent("cidr") {
       reader.missing("cidr", allowed: "a private prefix; only overlay none goes without")
+    }
+  }
+
+  /// The prefix length of a block is another way to give `maxClusters`, which is what the register holds.
+  private mutating func readSubnetSize(_ reader: inout FieldReader) {
+    let sizes = cidr.map { $0.length + 1...$0.length + 10 } ?? 8...124
+    guard let size = reader.integer("subnetSize", in: sizes), let cidr else { return }
+    let count = 1 << (size - cidr.length)
+    if reader.isAbsent("maxClusters") {
+      maxClusters = count
+    } else if layout?.blockLength != size {
+      reader.report("subnetSize", "/\(size) means maxClusters \(count); give only one of them")
     }
   }
 
@@ -120,6 +143,7 @@ extension SliceNetwork: SliceSection {
 
   func write(_ writer: inout FieldWriter) {
     if let cidr { writer.put("cidr", .string("\(cidr)")) }
+    if let ipv6Cidr { writer.put("ipv6Cidr", .string("\(ipv6Cidr)")) }
     writer.put("maxClusters", maxClusters, default: Self.defaultMaxClusters)
     writer.put("overlay", overlay, default: .service)
     writer.put("topology", topology, default: .fullMesh) { $0.value }

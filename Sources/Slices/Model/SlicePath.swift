@@ -6,13 +6,14 @@ public enum SlicePath: Hashable, Sendable {
   case slice(String)
   case section(String, Section)
   case member(slice: String, cluster: String)
+  case accessRule(slice: String, name: String)
   /// The first gateway's register is the cluster's own name, as in releases that knew one only.
   case gateway(slice: String, cluster: String, replica: String = GatewayRecord.first)
   case export(slice: String, cluster: String, service: ServiceName)
   case exportShard(slice: String, cluster: String, service: ServiceName, shard: Int)
 
   public enum Section: String, CaseIterable, Hashable, Sendable {
-    case qos, rotation, isolation, dns, placement, exports
+    case qos, rotation, isolation, dns, placement, exports, traffic, access
   }
 
   /// Parses a path, or returns `nil` if it does not name a register of this model.
@@ -28,6 +29,8 @@ public enum SlicePath: Hashable, Sendable {
     case ("slice", 3):
       guard let section = Section(rawValue: parts[2]) else { return nil }
       self = .section(parts[1], section)
+    case ("slice", 4) where parts[2] == "access":
+      self = .accessRule(slice: parts[1], name: parts[3])
     case ("slice", 4) where parts[2] == "member":
       self = .member(slice: parts[1], cluster: parts[3])
     case ("slice", 4) where parts[2] == "gateway":
@@ -56,6 +59,7 @@ public enum SlicePath: Hashable, Sendable {
     case .clusterNamespaces(let cluster): "cluster/\(cluster)/namespaces"
     case .slice(let slice): "slice/\(slice)"
     case .section(let slice, let section): "slice/\(slice)/\(section.rawValue)"
+    case .accessRule(let slice, let name): "slice/\(slice)/access/\(name)"
     case .member(let slice, let cluster): "slice/\(slice)/member/\(cluster)"
     case .gateway(let slice, let cluster, let replica):
       "slice/\(slice)/gateway/\(cluster)" + (replica == GatewayRecord.first ? "" : "/\(replica)")
@@ -80,6 +84,7 @@ public enum SlicePath: Hashable, Sendable {
     switch self {
     case .cluster, .clusterInfo, .clusterNamespaces: nil
     case .slice(let slice), .section(let slice, _), .member(let slice, _),
+      .accessRule(let slice, _),
       .gateway(let slice, _, _), .export(let slice, _, _), .exportShard(let slice, _, _, _):
       slice
     }

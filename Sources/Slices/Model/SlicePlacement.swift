@@ -1,9 +1,15 @@
+internal import Base
+
 /// The section `slice/<s>/placement`: what the slice's namespaces carry in every cluster.
 public struct SlicePlacement: Hashable, Sendable {
   /// The Kubernetes labels for each namespace; not in domains that decide on permissions.
   public var labels: [String: String]
   /// The resources that the Pods of one namespace may use together in one cluster, by Kubernetes resource name.
   public var quotas: [String: ResourceQuantity]
+  /// The resources that all namespaces of all members may use together.
+  public var totalQuotas: [String: ResourceQuantity] = [:]
+  /// A LimitRange for containers: resources keyed by `default`, `defaultRequest`, `min` or `max`.
+  public var limits: [String: [String: ResourceQuantity]] = [:]
 
   public init(labels: [String: String] = [:], quotas: [String: ResourceQuantity] = [:]) {
     self.labels = labels
@@ -29,11 +35,24 @@ extension SlicePlacement: SliceSection {
           allowed: "at most 63 of letters, digits, '-', '_' and '.'")
       }
     }
-    quotas = [:]
-    for (name, text) in reader.textMap("quotas", limit: Self.entryLimit)
+    quotas = Self.resources("quotas", &reader)
+    totalQuotas = Self.resources("totalQuotas", &reader)
+    guard var range = reader.map("limits") else { return }
+    for name in ["default", "defaultRequest", "min", "max"] {
+      limits[name] = Self.resources(name, &range)
+    }
+    limits = limits.filter { !$0.value.isEmpty }
+    range.refuseUnknownFields()
+  }
+
+  private static func resources(_ field: String, _ reader: inout FieldReader) -> [String:
+    ResourceQuantity]
+  {
+    var quotas: [String: ResourceQuantity] = [:]
+    for (name, text) in reader.textMap(field, limit: Self.entryLimit)
       .sorted(by: { $0.key < $1.key })
     {
-      let path = "quotas.\(FieldReader.bare(name))"
+      let path = "\(field).\(FieldReader.bare(name))"
       if !LabelRules.isKey(name) {
         reader.report(
           path, "\(FieldReader.quoted(name)) is not a resource name",
@@ -46,6 +65,7 @@ extension SlicePlacement: SliceSection {
           allowed: "a Kubernetes quantity such as 8, 500m or 16Gi")
       }
     }
+    return quotas
   }
 
   /// Labels by which clusters decide what may run in a namespace (Pod security, injection) and who
@@ -61,5 +81,9 @@ extension SlicePlacement: SliceSection {
   func write(_ writer: inout FieldWriter) {
     writer.put("labels", labels)
     writer.put("quotas", quotas.mapValues(\.description))
+    writer.put("totalQuotas", totalQuotas.mapValues(\.description))
+    writer.put("limits", limits, default: [:]) {
+      .map(fields: $0.mapValues { .map(fields: $0.mapValues { .string("\($0)") }) })
+    }
   }
 }

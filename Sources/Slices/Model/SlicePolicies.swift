@@ -27,6 +27,24 @@ public struct PolicyPort: Hashable, Sendable {
   }
 }
 
+extension PolicyPort {
+  static func readList(_ reader: inout FieldReader) -> [PolicyPort] {
+    var ports: [PolicyPort] = []
+    for (value, path) in reader.list("ports", limit: ServiceExport.portLimit) {
+      let map: Value = value.integer.map { ["port": .integer($0)] } ?? value
+      var item = FieldReader(map, at: path, errors: reader.errors)
+      let port = item.integer("port", in: 1...65535)
+      if item.isAbsent("port") { item.missing("port", allowed: "1 to 65535") }
+      let transport = item.choice("protocol", of: TransportProtocol.self) ?? .tcp
+      item.refuseUnknownFields()
+      if let port { ports.append(PolicyPort(port: port, transport: transport)) }
+    }
+    return ports
+  }
+
+  var value: Value { ["port": .integer(Int64(port)), "protocol": .string(transport.rawValue)] }
+}
+
 public enum TransportProtocol: String, CaseIterable, Hashable, Comparable, Sendable {
   case tcp = "TCP"
   case udp = "UDP"
@@ -36,33 +54,19 @@ public enum TransportProtocol: String, CaseIterable, Hashable, Comparable, Senda
 }
 
 extension SliceIsolation: SliceSection {
-  static let portLimit = 128
-
   init(reading reader: inout FieldReader) {
     enabled = reader.bool("enabled") ?? false
     allowedNamespaces = reader.texts(
       "allowedNamespaces", limit: SliceMember.namespaceLimit, allowed: NameRules.labelRule
     ) { NameRules.isLabel($0) ? $0 : nil }.sorted()
-    ports = []
-    for (value, path) in reader.list("ports", limit: Self.portLimit) {
-      let map: Value = value.integer.map { ["port": .integer($0)] } ?? value
-      var item = FieldReader(map, at: path, errors: reader.errors)
-      let port = item.integer("port", in: 1...65535)
-      if item.isAbsent("port") { item.missing("port", allowed: "1 to 65535") }
-      let transport = item.choice("protocol", of: TransportProtocol.self) ?? .tcp
-      item.refuseUnknownFields()
-      if let port { ports.append(PolicyPort(port: port, transport: transport)) }
-    }
+    ports = PolicyPort.readList(&reader)
   }
 
   func write(_ writer: inout FieldWriter) {
     writer.put("enabled", enabled, default: false)
     writer.put("allowedNamespaces", allowedNamespaces)
     writer.put("ports", ports, default: []) {
-      .list(
-        $0.map {
-          ["port": .integer(Int64($0.port)), "protocol": .string($0.transport.rawValue)]
-        })
+      .list($0.map(\.value))
     }
   }
 }
@@ -131,6 +135,8 @@ public struct SliceQoS: Hashable, Sendable {
   public var priority: Int
   /// The class that outer packets are marked with (RFC 2474, 2597, 3246), default CS0.
   public var dscp: DSCP
+  /// Another slice whose QoS replaces these values. They still apply if that slice is gone, and in release 0.1.0.
+  public var profile: String?
 
   public static let rateRange = 0...400_000_000
   public static let priorityRange = 0...7
@@ -172,6 +178,7 @@ public struct DSCP: Hashable, Sendable, CustomStringConvertible {
 
 extension SliceQoS: SliceSection {
   init(reading reader: inout FieldReader) {
+    profile = reader.label("profile")
     ceilingKbps = reader.integer("ceilingKbps", in: Self.rateRange) ?? 0
     guaranteedKbps = reader.integer("guaranteedKbps", in: Self.rateRange) ?? 0
     priority = reader.integer("priority", in: Self.priorityRange) ?? 1
@@ -187,6 +194,7 @@ extension SliceQoS: SliceSection {
   }
 
   func write(_ writer: inout FieldWriter) {
+    if let profile { writer.put("profile", .string(profile)) }
     writer.put("ceilingKbps", ceilingKbps, default: 0)
     writer.put("guaranteedKbps", guaranteedKbps, default: 0)
     writer.put("priority", priority, default: 1)
@@ -197,9 +205,9 @@ extension SliceQoS: SliceSection {
 /// The section `slice/<s>/dns`: how names of the slice are answered.
 public struct SliceDNS: Hashable, Sendable {
   public enum Policy: String, CaseIterable, Hashable, Sendable {
-    /// The own cluster's endpoints while there are any, else all. The default.
+    /// The own cluster's endpoints, with spillover to all others. The default.
     case local
-    /// The own cluster's, else those of the cluster with the smallest tunnel RTT.
+    /// The own cluster's, with spillover to the others in the order of their round trips.
     case nearest
     /// Those of all clusters.
     case all

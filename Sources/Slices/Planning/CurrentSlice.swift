@@ -65,5 +65,10 @@ extension SliceManifest {
       dns: try section(.dns, SliceDNS()),
       placement: try section(.placement, SlicePlacement()),
       exportRules: try section(.exports, ExportRules()))
+    traffic = try section(.traffic, SliceTraffic())
+    access = try section(.access, SliceAccess())
+    for path in source.paths(withPrefix: "slice/\(name)/access/", in: .clusterset) {
+      access.rules.append(try AccessRule.read(source.value(path) ?? .null, path: path))
+    }
   }
 }

@@ -10,11 +10,14 @@ struct PlanRules<Source: RegisterSource> {
 
   func check() {
     checkImmutables()
+    checkProfile()
     for (index, member) in manifest.members.enumerated() {
       let path = "spec.members[\(index)]"
       checkAdmitted(member, path)
-      checkRanges(member)
-      checkHosts(member)
+      for cidr in manifest.network.ranges {
+        checkRanges(member, cidr)
+        checkHosts(member, cidr)
+      }
       checkGateway(member, path)
     }
     for other in CurrentSlice.names(in: source) where other != manifest.name {
@@ -44,6 +47,16 @@ struct PlanRules<Source: RegisterSource> {
     }
   }
 
+  private func checkProfile() {
+    guard let profile = manifest.qos.profile else { return }
+    if source.value(SlicePath.slice(profile).text) == nil || profile == manifest.name {
+      errors.add(
+        "spec.qos.profile", "no other slice is named \"\(profile)\"; apply the profile first")
+    } else if source.value(SlicePath.section(profile, .qos).text)?["profile"] != nil {
+      errors.add("spec.qos.profile", "\"\(profile)\" has a profile itself")
+    }
+  }
+
   private func checkAdmitted(_ member: SliceMember, _ path: String) {
     guard source.value(SlicePath.cluster(member.cluster).text) == nil else { return }
     let known = source.paths(withPrefix: "cluster/", in: .clusterset).compactMap {
@@ -56,9 +69,8 @@ struct PlanRules<Source: RegisterSource> {
       allowed: known.prefix(16).joined(separator: ", "))
   }
 
-  private func checkRanges(_ member: SliceMember) {
-    guard let cidr = manifest.network.cidr,
-      let value = source.value(SlicePath.clusterInfo(member.cluster).text),
+  private func checkRanges(_ member: SliceMember, _ cidr: IPPrefix) {
+    guard let value = source.value(SlicePath.clusterInfo(member.cluster).text),
       let overlap = (try? ClusterInfo(value))?.ranges.overlap(with: cidr)
     else { return }
     errors.add(
@@ -67,11 +79,11 @@ struct PlanRules<Source: RegisterSource> {
   }
 
   /// What runs stays: the network may be one that the slice has no use for.
-  private func checkHosts(_ member: SliceMember) {
+  private func checkHosts(_ member: SliceMember, _ cidr: IPPrefix) {
     let isRunning =
       current.members[member.cluster] != nil
-      && current.network?.section?.cidr == manifest.network.cidr
-    guard !isRunning, manifest.network.overlay != .none, let cidr = manifest.network.cidr,
+      && current.network?.section?.ranges.contains(cidr) == true
+    guard !isRunning, manifest.network.overlay != .none,
       let value = source.value(SlicePath.clusterInfo(member.cluster).text),
       let info = try? ClusterInfo(value)
     else { return }
@@ -108,7 +120,7 @@ struct PlanRules<Source: RegisterSource> {
       }
     }
     if sharesCluster, let cidr = manifest.network.cidr,
-      let taken = other.network?.section?.cidr, taken.overlaps(cidr)
+      let taken = manifest.network.overlap(with: other.network?.section)
     {
       errors.add(
         "spec.cidr",

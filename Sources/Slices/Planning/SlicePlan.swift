@@ -7,7 +7,7 @@ public import Replication
 /// the others), with the same field paths.
 public struct SlicePlan: Hashable, Sendable {
   public var slice: String
-  /// The planned writes, ascending by path; each register once.
+  /// The planned writes, in the order of sending; each register once.
   public var writes: [RegisterWrite]
   /// The changes that the writes make, in the same order.
   public var changes: [PlanChange]
@@ -55,6 +55,14 @@ public struct SlicePlan: Hashable, Sendable {
     builder.put(manifest.dns, at: .section(name, .dns))
     builder.put(manifest.placement, at: .section(name, .placement))
     builder.put(manifest.exportRules, at: .section(name, .exports))
+    builder.put(manifest.traffic, at: .section(name, .traffic))
+    builder.putAccess(of: manifest)
+    let named =
+      manifest.traffic.policies.flatMap(\.clusters)
+      + manifest.access.rules.compactMap(\.source.cluster)
+    builder.notes += Set(named).subtracting(members.map(\.cluster)).sorted().map {
+      "traffic or access names \($0), which is not a member"
+    }
     for member in members {
       builder.put(
         member, at: .member(slice: name, cluster: member.cluster), evenIfDefault: true)
@@ -80,6 +88,10 @@ public struct SlicePlan: Hashable, Sendable {
       errors.add(
         SlicePath.member(slice: name, cluster: member.cluster).text,
         "namespaces still take part: \(member.namespaces.joined(separator: ", "))")
+    }
+    for other in CurrentSlice.names(in: source)
+    where !force && source.value(SlicePath.section(other, .qos).text)?["profile"]?.string == name {
+      errors.add(SlicePath.section(other, .qos).text, "uses this slice as its QoS profile")
     }
     if current.exportCount > 0, !force {
       errors.add("slice/\(name)/export", "\(current.exportCount) exports still exist")
@@ -135,6 +147,24 @@ private struct PlanBuilder<Source: RegisterSource> {
     record(path, old: old, new: new)
   }
 
+  /// Each rule has its own register. Rules only allow, so no mixture of old and new ones allows what neither does.
+  mutating func putAccess(of manifest: SliceManifest) {
+    put(SliceAccess(mode: manifest.access.mode), at: .section(manifest.name, .access))
+    var stale = Set(source.paths(withPrefix: "slice/\(manifest.name)/access/", in: .clusterset))
+    for rule in manifest.access.rules {
+      let path = SlicePath.accessRule(slice: manifest.name, name: rule.name)
+      put(rule, at: path)
+      stale.remove(path.text)
+    }
+    for path in stale.compactMap(SlicePath.init) { delete(path) }
+    for member in manifest.members
+    where manifest.access.mode != .off
+      && source.value(SlicePath.clusterInfo(member.cluster).text)?["version"] == "0.1.0"
+    {
+      notes.append("\(member.cluster) runs release 0.1.0, which ignores access rules")
+    }
+  }
+
   mutating func delete(_ path: SlicePath) {
     record(path, old: source.value(path.text), new: nil)
   }
@@ -164,8 +194,20 @@ private struct PlanBuilder<Source: RegisterSource> {
   }
 
   func plan(for slice: String) -> SlicePlan {
-    SlicePlan(
-      slice: slice, writes: writes.sorted { $0.path < $1.path },
-      changes: changes.sorted { $0.path < $1.path }, notes: notes)
+    let sorted = zip(writes, changes).map { (phase: Self.phase($0), write: $0, change: $1) }
+      .sorted { ($0.phase, $0.write.path) < ($1.phase, $1.write.path) }
+    return SlicePlan(
+      slice: slice, writes: sorted.map(\.write), changes: sorted.map(\.change), notes: notes)
+  }
+
+  /// A large plan takes several changesets. New rules come before their enforcement, and that before new members; the
+  /// way back is the reverse.
+  private static func phase(_ write: RegisterWrite) -> Int {
+    switch SlicePath(write.path) {
+    case .accessRule: write.value == nil ? 4 : 0
+    case .section(_, .access):
+      write.value?["mode"]?.string == SliceAccess.Mode.enforce.rawValue ? 1 : 3
+    default: 2
+    }
   }
 }

@@ -13,11 +13,14 @@ public struct GatewayDevice: Hashable, Sendable {
   /// This cluster's block: the only inner destinations taken from tunnels.
   public var block: IPPrefix
   public var qos: SliceQoS
+  /// See `SliceNetwork.ipv6Cidr`.
+  public var ipv6Cidr: IPPrefix?
 
   public init(
     slice: String, device: String, address: IPAddress, cidr: IPPrefix, block: IPPrefix,
-    qos: SliceQoS
+    qos: SliceQoS, ipv6Cidr: IPPrefix? = nil
   ) {
+    self.ipv6Cidr = ipv6Cidr
     self.slice = slice
     self.device = device
     self.address = address
@@ -123,7 +126,7 @@ public enum GatewayReconciler {
       state.devices.append(
         GatewayDevice(
           slice: slice.name, device: GatewayDevice.deviceName(of: slice.name), address: address,
-          cidr: cidr, block: block, qos: slice.qos))
+          cidr: cidr, block: block, qos: slice.qos, ipv6Cidr: slice.network?.ipv6Cidr))
       let relayed = slice.relayedNeighbours(of: cluster)
       let neighbours = (slice.neighbours(of: cluster) + relayed).sorted { $0.cluster < $1.cluster }
       for neighbour in neighbours {

@@ -14,6 +14,25 @@ public struct NodeSlice: Hashable, Sendable {
   public var sources: [IPAddress]
   /// The exported endpoints, ascending by slice address.
   public var endpoints: [ExportedEndpoint]
+  /// See `SliceNetwork.ipv6Cidr`. With it, `sources` and `endpoints` have both families.
+  public var ipv6Cidr: IPPrefix?
+  /// The filter; `nil` if the slice has no access rules in force.
+  public var access: AccessFilter?
+
+  /// The slice once for each of its families. The twin has another name, for its nftables sets.
+  var families: [NodeSlice] {
+    guard let prefix = ipv6Cidr else { return [self] }
+    var twin = self
+    twin.slice += "_6"
+    (twin.cidr, twin.block) = (prefix.embedding(cidr), prefix.embedding(block))
+    twin.nodeAddress = prefix.embedding(nodeAddress)
+    return [self, twin].map { whole in
+      var part = whole
+      part.sources.removeAll { $0.family != whole.cidr.network.family }
+      part.endpoints.removeAll { $0.address.family != whole.cidr.network.family }
+      return part
+    }
+  }
 
   public init(
     slice: String, device: String, gatewayAddress: IPAddress, cidr: IPPrefix, block: IPPrefix,
@@ -46,9 +65,11 @@ public enum NodeRouteReconciler {
     let owners = local.addressesByNamespace()
     let endpoints = Dictionary(grouping: endpoints, by: \.slice)
     return GatewayReconciler.desired(view, cluster: cluster).state.devices.compactMap { device in
-      guard let member = view.slices[device.slice]?.member(cluster) else { return nil }
+      guard let slice = view.slices[device.slice], let member = slice.member(cluster) else {
+        return nil
+      }
       let block = PodChunks.allotted(
-        of: device.block, overlay: view.slices[device.slice]?.network?.overlay)
+        of: device.block, overlay: slice.network?.overlay)
       var allocator = allocators[device.slice] ?? AddressAllocator(block: block)
       if allocator.block != block { allocator = AddressAllocator(block: block) }
       let node = allocator.address(for: .node(nodeName)) ?? device.address
@@ -56,11 +77,24 @@ public enum NodeRouteReconciler {
       let sources = owners.reduce(into: Set<IPAddress>()) { sources, owner in
         if member.includes(namespace: owner.key) { sources.formUnion(owner.value) }
       }
-      return NodeSlice(
+      var out = NodeSlice(
         slice: device.slice, device: device.device, gatewayAddress: device.address,
         cidr: device.cidr, block: device.block, nodeAddress: node,
-        sources: sources.filter { $0.family == device.cidr.network.family }.sorted(),
+        sources: sources.filter {
+          device.ipv6Cidr != nil || $0.family == device.cidr.network.family
+        }.sorted(),
         endpoints: (endpoints[device.slice] ?? []).sorted { $0.address < $1.address })
+      out.ipv6Cidr = device.ipv6Cidr
+      guard slice.access.mode != .off else { return out }
+      // The host's own processes belong to no namespace.
+      var callers = local.callers.filter { sources.contains($0.key) }
+      for address in [device.address, device.ipv6Cidr?.embedding(device.address)].compactMap({ $0 })
+      {
+        callers[address] = []
+      }
+      out.access = AccessCompiler(slice, cluster: cluster, view).filter(
+        callers: callers, endpoints: out.endpoints)
+      return out
     }
   }
 }

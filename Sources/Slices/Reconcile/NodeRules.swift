@@ -5,12 +5,19 @@ internal import Base
 /// Translation happens once a connection, at its first packet, and conntrack keeps it; so replacing
 /// the table breaks no connection. Datagrams follow their endpoint: see `EndpointRules`.
 public enum NodeRules {
-  /// Family and name of the only table that is touched.
+  /// Family and name of the table. `AccessScript` has the only other one.
   public static let table = "inet starling"
 
   /// Returns the script that replaces all rules with those of these slices.
   public static func script(_ slices: [NodeSlice]) -> String {
-    let slices = slices.sorted { $0.slice < $1.slice }
+    let whole = slices.sorted { $0.slice < $1.slice }
+    var access = AccessScript(isHost: true)
+    for slice in whole {
+      for part in slice.families {
+        access.add(slice.access, slice: slice.slice, device: slice.device, block: part.block)
+      }
+    }
+    let slices = whole.flatMap(\.families)
     var out = Script()
     out.block("table \(table)") { out in
       let endpoints = slices.map { slice in
@@ -31,14 +38,21 @@ public enum NodeRules {
       chain("forward", "filter", "forward", "filter", &out) { slices.flatMap { filter($0) } }
       chain("input", "filter", "input", "filter", &out) { slices.flatMap { input($0) } }
     }
-    return removal + out.text
+    return deletion + out.text + access.text
   }
 
   /// Deletes all rules. The table is declared first, so that this works without one as well.
-  public static let removal = "table \(table)\ndelete table \(table)\n"
+  public static let removal = deletion + AccessScript.removal
+  private static let deletion = "table \(table)\ndelete table \(table)\n"
 
   private static func family(_ slice: NodeSlice) -> String {
     slice.cidr.network.family == .v4 ? "ip" : "ip6"
+  }
+
+  /// Both families share the device, and neither may refuse the packets of the other.
+  private static func arrival(_ slice: NodeSlice) -> String {
+    "iifname \"\(slice.device)\""
+      + (slice.ipv6Cidr == nil ? "" : " \(slice.cidr.network.family.nftMatch)")
   }
 
   private static func sets(_ slice: NodeSlice, _ endpoints: EndpointRules, _ out: inout Script) {
@@ -62,8 +76,8 @@ public enum NodeRules {
   /// the slice: from sources of member namespaces only, wherever it goes.
   private static func filter(_ slice: NodeSlice) -> [String] {
     let ip = family(slice)
-    let device = "iifname \"\(slice.device)\""
-    let icmp = slice.cidr.network.family == .v4 ? "icmp" : "ipv6-icmp"
+    let device = arrival(slice)
+    let icmp = slice.cidr.network.family == .v4 ? "icmp" : "icmpv6"
     return [
       "\(device) \(ip) saddr != \(slice.cidr) drop",
       "\(device) ct state established,related accept",
@@ -87,8 +101,8 @@ public enum NodeRules {
 
   /// The node itself offers nothing to a slice but replies and an echo. `starling verify` expects its refusals.
   private static func input(_ slice: NodeSlice) -> [String] {
-    let icmp = slice.cidr.network.family == .v4 ? "icmp" : "ipv6-icmp"
-    let device = "iifname \"\(slice.device)\""
+    let icmp = slice.cidr.network.family == .v4 ? "icmp" : "icmpv6"
+    let device = arrival(slice)
     return [
       "\(device) ct state established,related accept",
       "\(device) meta l4proto \(icmp) accept",

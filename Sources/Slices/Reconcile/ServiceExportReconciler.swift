@@ -161,7 +161,9 @@ public enum ServiceExportReconciler {
         isReal
         ? endpoint.address
         : allocator?.address(for: .endpoint(service.service, endpoint.name))
-      guard let address else {
+      guard
+        let address = address.map({ slice.network?.address($0, in: endpoint.address.family) ?? $0 })
+      else {
         unplaced += 1
         continue
       }
@@ -297,7 +299,8 @@ private struct ExportWriter<Source: RegisterSource> {
     }
     var shards: [Int: [ServiceEndpoint]] = [:]
     var homeless: [ServiceEndpoint] = []
-    for endpoint in export.endpoints.sorted(by: { $0.address < $1.address }) {
+    // In the order of their real addresses: Pods of one node tend to go together.
+    for endpoint in export.endpoints {
       if let shard = home[endpoint.address] {
         shards[shard, default: []].append(endpoint)
       } else {

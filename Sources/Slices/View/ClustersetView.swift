@@ -30,6 +30,22 @@ public struct ClustersetView: Sendable {
     Set(clusters.values.filter(\.admission.isDrained).map(\.name))
   }
 
+  /// Returns the clusters whose labels name the same zone, and the same region, as those of `cluster`.
+  public func neighbourhood(of cluster: String) -> (zone: Set<String>, region: Set<String>) {
+    func label(_ name: String, of cluster: String) -> String? {
+      clusters[cluster].flatMap {
+        $0.admission.labels["topology.kubernetes.io/\(name)"] ?? $0.admission.labels[name]
+      }
+    }
+    let (zone, region) = (label("zone", of: cluster), label("region", of: cluster))
+    // Some clouds number the zones of each region from 1.
+    let near = Set(clusters.keys.filter { label("region", of: $0) == region })
+    return (
+      zone == nil ? [cluster] : near.filter { label("zone", of: $0) == zone },
+      region == nil ? [cluster] : near
+    )
+  }
+
   /// Reads everything again, keeping last valid sections.
   public mutating func rebuild(from source: some RegisterSource) {
     readClusters(from: source)
@@ -60,6 +76,7 @@ public struct ClustersetView: Sendable {
       case .export(let slice, _, _), .exportShard(let slice, _, _, _):
         exports[slice, default: []].insert(text)
       case .slice(let slice), .section(let slice, _), .member(let slice, _),
+        .accessRule(let slice, _),
         .gateway(let slice, _, _):
         touched.insert(slice)
       }

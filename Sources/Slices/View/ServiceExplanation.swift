@@ -40,19 +40,20 @@ public struct ServiceExplanation: Hashable, Sendable {
       return
     }
     add(.passed, title, "by \(imported.clusters.joined(separator: ", "))")
-    let selection = EndpointSelection(imported, dns: slice.dns, reachability: reachability)
+    let selection = EndpointSelection(imported, in: slice, reachability: reachability)
     clusters = selection.clusters
     for export in imported.exports { explain(export, slice, reachability, view) }
-    let affinity = imported.export(of: reachability.local)?.affinity
-    let rule = affinity.map { "affinity \($0.rawValue)" } ?? "policy \(slice.dns.policy)"
+    explainAccess(to: imported, in: slice, from: reachability.local)
     let detail =
       works
-      ? "those of \(clusters.joined(separator: ", ")), by \(rule)"
+      ? selection.summary.joined(separator: "; ")
         + (selection.keptLast ? ", although no exporter can be reached" : "")
       : "no cluster qualifies"
     add(
       works ? selection.keptLast ? .leftOut : .passed : .failed, "the name has endpoints", detail,
-      fix: "At least one cluster has to pass all steps above.")
+      fix:
+        "At least one cluster has to pass all steps above, and to be in the service's traffic policy."
+    )
   }
 
   /// Namespaces that take no part because they lack the slice's label.
@@ -82,6 +83,26 @@ public struct ServiceExplanation: Hashable, Sendable {
   ) {
     steps.append(
       Step(outcome: outcome, title: title, detail: detail, fix: outcome == .passed ? "" : fix))
+  }
+
+  private mutating func explainAccess(
+    to service: ServiceImport, in slice: SliceView, from local: String
+  ) {
+    guard slice.access.mode != .off, service.clusters != [local] else { return }
+    let title = "an access rule lets \(local) call it"
+    let rules = slice.access.rules(from: local, to: service.service)
+    guard rules.isEmpty else {
+      return add(
+        .passed, title,
+        rules.prefix(8).map { "\($0.name) (from \($0.source))" }.joined(separator: ", ")
+          + "; the exporter checks cluster and port only, so an attacker who controls \(local) can use each of these"
+      )
+    }
+    let isRefused = slice.access.mode == .enforce && clusters.contains { $0 != local }
+    add(
+      isRefused ? .failed : .leftOut, title,
+      "none does; calls to other clusters \(isRefused ? "are" : "would be") refused",
+      fix: "Add one to access.rules: starling edit slice \(slice.name)")
   }
 
   /// Perhaps an export was refused.

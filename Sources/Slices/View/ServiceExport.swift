@@ -40,7 +40,7 @@ public struct ServiceExport: Hashable, Sendable {
   public static let endpointsPerShard = 100
   /// How many are put into one: a changed endpoint costs its shard, wherever it is. With a hundred, the 25
   /// of one step of a rolling restart would write most shards of a large service.
-  public static let endpointsPerNewShard = 16
+  public static let endpointsPerNewShard = 10
 
   public init(
     cluster: String, service: ServiceName, type: ServiceType = .clusterSetIP,
@@ -139,7 +139,7 @@ public struct ServiceEndpoint: Hashable, Sendable {
   public var hostname: String
   public var node: String
   public var ready: Bool
-  /// Whether the endpoint is shutting down, and counts as ready only because its cluster has no other endpoint.
+  /// Whether the endpoint is shutting down. It counts as ready only if its cluster has no other endpoint.
   public var isTerminating: Bool
   public var ports: EndpointPorts
 

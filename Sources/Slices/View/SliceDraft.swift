@@ -11,6 +11,10 @@ struct SliceDraft: Sendable {
   var dns: Kept<SliceDNS>?
   var placement: Kept<SlicePlacement>?
   var exportRules: Kept<ExportRules>?
+  var traffic: Kept<SliceTraffic>?
+  private var accessMode: Kept<SliceAccess>?
+  private var accessRules: [String: Kept<AccessRule>] = [:]
+  private(set) var access = SliceAccess()
   var members: [String: Kept<SliceMember>] = [:]
   /// By cluster, then replica.
   var gateways: [String: [String: Kept<GatewayRecord>]] = [:]
@@ -45,6 +49,8 @@ struct SliceDraft: Sendable {
     dns = keepSection(path(.dns), source, previous?.dns)
     placement = keepSection(path(.placement), source, previous?.placement)
     exportRules = keepSection(path(.exports), source, previous?.exportRules)
+    traffic = keepSection(path(.traffic), source, previous?.traffic)
+    readAccess(source, previous)
     readMembers(source, previous)
     readGateways(source, previous)
     readExports(source, previous)
@@ -52,7 +58,7 @@ struct SliceDraft: Sendable {
 
   /// The registers that other slices of a cluster are checked against.
   var structure: [Register?] {
-    [network?.register] + members.sorted { $0.key < $1.key }.map(\.value.register)
+    [network?.register, qos?.register] + members.sorted { $0.key < $1.key }.map(\.value.register)
       + gateways.sorted { $0.key < $1.key }.flatMap { _, replicas in
         replicas.sorted { $0.key < $1.key }.map(\.value.register)
       }
@@ -61,6 +67,20 @@ struct SliceDraft: Sendable {
   /// What a cluster's gateways published, ascending by replica.
   func gateways(of cluster: String) -> [GatewayRecord] {
     (gateways[cluster] ?? [:]).sorted { $0.key < $1.key }.map(\.value.section)
+  }
+
+  private mutating func readAccess(_ source: some RegisterSource, _ previous: SliceDraft?) {
+    let base = SlicePath.section(name, .access).text
+    accessMode = keepSection(base, source, previous?.accessMode)
+    // Old and new rules exist together while a large change arrives.
+    for path in source.paths(withPrefix: base + "/", in: .clusterset).prefix(
+      2 * SliceAccess.ruleLimit)
+    {
+      accessRules[path] = keepSection(path, source, previous?.accessRules[path])
+      if let rule = accessRules[path] { access.rules.append(rule.section) }
+    }
+    // A mode that cannot be read opens nothing.
+    access.mode = accessMode?.section.mode ?? (source.value(base) == nil ? .off : .enforce)
   }
 
   private mutating func readMembers(_ source: some RegisterSource, _ previous: SliceDraft?) {

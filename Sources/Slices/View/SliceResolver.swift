@@ -29,6 +29,11 @@ struct SliceResolver {
     view.dns = draft.dns?.section ?? SliceDNS()
     view.placement = draft.placement?.section ?? SlicePlacement()
     view.exportRules = draft.exportRules?.section ?? ExportRules()
+    view.traffic = draft.traffic?.section ?? SliceTraffic()
+    view.access = draft.access
+    if let profile = view.qos.profile.flatMap({ drafts[$0] }) {
+      view.qos = profile.qos?.section ?? SliceQoS()
+    }
     view.problems = draft.problems
     let holders = blockHolders(draft)
     for cluster in draft.members.keys.sorted() {
@@ -116,7 +121,7 @@ struct SliceResolver {
       let published = clusters[members[index].cluster]?.info?.ranges.all ?? []
       members[index].endpointRanges = EndpointRanges(
         draft.network?.section.overlay == SliceOverlay.none
-          ? published : members[index].block.map { [$0] } ?? [])
+          ? published : draft.network?.section.ranges(of: members[index].block) ?? [])
     }
   }
 
@@ -156,14 +161,16 @@ struct SliceResolver {
   /// What the slice's CIDR overlaps in a cluster, as a sentence; `nil` if nothing holds it.
   private func overlap(of draft: SliceDraft, in cluster: String) -> String? {
     guard let cidr = draft.network?.section.cidr else { return nil }
-    if let overlap = clusters[cluster]?.info?.ranges.overlap(with: cidr) {
+    for cidr in draft.network?.section.ranges ?? [] {
+      guard let overlap = clusters[cluster]?.info?.ranges.overlap(with: cidr) else { continue }
       return
         "\(cidr) of slice \(draft.name) overlaps the \(overlap.use) range "
         + "\(overlap.range) of \(cluster)"
     }
     for name in slicesByCluster[cluster] ?? [] where name != draft.name {
-      guard let other = drafts[name], let taken = other.network?.section.cidr,
-        taken.overlaps(cidr), isBefore(cluster, other, cluster, draft)
+      guard let other = drafts[name],
+        let taken = draft.network?.section.overlap(with: other.network?.section),
+        isBefore(cluster, other, cluster, draft)
       else { continue }
       return "\(cidr) of slice \(draft.name) overlaps \(taken) of slice \(name) in \(cluster)"
     }

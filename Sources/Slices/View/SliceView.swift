@@ -11,6 +11,8 @@ public struct SliceView: Hashable, Sendable {
   public var dns = SliceDNS()
   public var placement = SlicePlacement()
   public var exportRules = ExportRules()
+  public var traffic = SliceTraffic()
+  public var access = SliceAccess()
   /// Members that publish more exports than `exportRules` allows.
   public var clustersOverExportLimit: Set<String> = []
   /// The slice members, ascending by cluster.

@@ -4,7 +4,55 @@ import ArgumentParser
 struct Import: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Convert another system's configuration into manifests.",
-    subcommands: [KubeSlice.self])
+    subcommands: [KubeSlice.self, Submariner.self, Cilium.self])
+
+  struct Input: ParsableArguments {
+    @OptionGroup var manifest: ManifestOption
+    @Flag(help: "Fail (status 1) if an object cannot be converted.") var strict = false
+  }
+
+  struct Submariner: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Convert the clusters of a Submariner broker into a slice.",
+      discussion: """
+        ServiceExports stay as they are. Differences go to standard error. Nothing is sent.
+
+        Example:
+          kubectl get clusters.submariner.io,serviceexports -A -o yaml > submariner.yaml
+          starling import submariner -f submariner.yaml --cidr 10.11.0.0/16
+        """)
+
+    @OptionGroup var input: Input
+    @Option(help: "Name of the slice.") var slice = "submariner"
+    @Option(help: "A private range that no cluster uses.") var cidr: String
+    @OptionGroup var common: CommonOptions
+
+    func run() async throws {
+      try common.session().convert(
+        .submariner(slice: slice, cidr: cidr), input.manifest.files, exports: false,
+        isStrict: input.strict)
+    }
+  }
+
+  struct Cilium: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Convert Cilium's global Services into ServiceExports.",
+      discussion: """
+        Run it for each cluster. Differences go to standard error. Nothing is sent.
+
+        Example:
+          kubectl get services -A -o yaml > services.yaml
+          starling import cilium -f services.yaml | kubectl apply --server-side -f -
+        """)
+
+    @OptionGroup var input: Input
+    @OptionGroup var common: CommonOptions
+
+    func run() async throws {
+      try common.session().convert(
+        .cilium, input.manifest.files, exports: true, isStrict: input.strict)
+    }
+  }
 
   struct KubeSlice: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -20,13 +68,10 @@ struct Import: AsyncParsableCommand {
           starling import kubeslice -f kubeslice.yaml | starling apply -f -
         """)
 
-    @OptionGroup var manifest: ManifestOption
+    @OptionGroup var input: Input
 
     @Flag(help: "Write the ServiceExports instead of the slices.")
     var exports = false
-
-    @Flag(help: "Fail (status 1) if an object cannot be converted.")
-    var strict = false
 
     @Option(
       help: ArgumentHelp(
@@ -36,8 +81,9 @@ struct Import: AsyncParsableCommand {
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
-      try common.session().importKubeSlice(
-        manifest.files, exports: exports, cluster: cluster, isStrict: strict)
+      try common.session().convert(
+        .kubeSlice, input.manifest.files, exports: exports, cluster: cluster, isStrict: input.strict
+      )
     }
   }
 }

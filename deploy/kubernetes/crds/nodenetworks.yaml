@@ -44,6 +44,8 @@ spec:
                       name: {type: string, maxLength: 63}
                       overlay: {type: string, enum: [service, pod]}
                       cidr: {type: string, maxLength: 64}
+                      ipv6Cidr: {description: Prefix of the IPv6 addresses of a dual-stack slice., type: string, maxLength: 64}
+                      access: {description: The slice's access rules in the addresses of this node., type: object, x-kubernetes-preserve-unknown-fields: true}
                       block: {description: Address block of this cluster., type: string, maxLength: 64}
                       network: {description: VXLAN network identifier., type: integer, format: int64, minimum: 1, maximum: 16777215}
                       tunnelMTU: {type: integer, format: int64, minimum: 1280, maximum: 65535}
@@ -88,6 +90,7 @@ spec:
             status:
               type: object
               properties:
+                access: {description: Connections that the access filters have counted., type: object, x-kubernetes-map-type: atomic, additionalProperties: {type: integer, format: int64}}
                 observedGeneration: {description: The generation that is in force on the node., type: integer, format: int64, minimum: 0}
                 conditions:
                   description: Current conditions. Their reasons are stable across releases.

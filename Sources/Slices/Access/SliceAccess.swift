@@ -1,0 +1,135 @@
+public import Base
+
+/// The rules for calls across clusters: the mode in `slice/<s>/access`, and each rule in `slice/<s>/access/<name>`.
+public struct SliceAccess: Hashable, Sendable {
+  public enum Mode: String, CaseIterable, Hashable, Sendable {
+    /// Every member may call every export. The default without this section.
+    case off = "Disabled"
+    /// Connections that no rule allows are listed, and pass.
+    case dryRun = "DryRun"
+    /// They are listed and refused. The default within this section.
+    case enforce = "Enforce"
+  }
+
+  public var mode: Mode
+  /// The rules, ascending by name. Each allows connections; none denies any.
+  public var rules: [AccessRule] = []
+
+  static let ruleLimit = 2_000
+
+  public init(mode: Mode = .off) { self.mode = mode }
+
+  /// Returns the rules that let any caller in a cluster reach any port of a service.
+  public func rules(from cluster: String, to service: ServiceName) -> [AccessRule] {
+    let patterns = ServicePattern.all(matching: service)
+    return rules.filter { $0.source.cluster ?? cluster == cluster && patterns.contains($0.service) }
+  }
+}
+
+/// Allows connections from a cluster, a namespace or a service to ports of services in other clusters.
+public struct AccessRule: Hashable, Sendable {
+  /// The callers. A field that is `nil` matches all of them.
+  public struct Source: Hashable, Sendable, CustomStringConvertible {
+    public var cluster: String?
+    /// A namespace, or the endpoints of a service: `shop` or `shop/web`.
+    public var group: String?
+
+    public var description: String { "\(cluster ?? "*"):\(group ?? "*")" }
+  }
+
+  public var name: String
+  public var source = Source()
+  /// A pattern: `namespace/name`, `namespace/*` or `*`.
+  public var service = ""
+  /// Ports of the Service, not of its Pods; empty: all.
+  public var ports: [PolicyPort] = []
+}
+
+/// The groups that each source address belongs to: see `AccessRule.Source.group`.
+public typealias Callers = [IPAddress: Set<String>]
+
+extension LocalServices {
+  /// A service cannot claim the workloads of another namespace.
+  public var callers: Callers {
+    var out = Callers()
+    for (namespace, addresses) in addressesByNamespace() {
+      for address in addresses { out[address] = [namespace] }
+    }
+    for service in services {
+      for endpoint in service.endpoints
+      where out[endpoint.address]?.contains(service.service.namespace) == true {
+        out[endpoint.address]?.insert("\(service.service)")
+      }
+    }
+    return out
+  }
+}
+
+extension SliceAccess: SliceSection {
+  init(reading reader: inout FieldReader) {
+    mode = reader.choice("mode", of: Mode.self) ?? .enforce
+    var names: Set<String> = []
+    for (value, path) in reader.list("rules", limit: Self.ruleLimit) {
+      var item = FieldReader(value, at: path, errors: reader.errors)
+      let rule = AccessRule(reading: &item)
+      if !names.insert(rule.name).inserted {
+        item.report("name", "\"\(rule.name)\" is listed twice")
+      }
+      rules.append(rule)
+    }
+    rules.sort { $0.name < $1.name }
+  }
+
+  func write(_ writer: inout FieldWriter) {
+    guard self != SliceAccess() else { return }
+    writer.put("mode", .string(mode.rawValue))
+    writer.put("rules", rules, default: []) { .list($0.map { $0.value() }) }
+  }
+}
+
+extension AccessRule: SliceSection {
+  /// Unknown fields are errors even in a register: a later release may narrow a rule with them.
+  init(reading reader: inout FieldReader) {
+    name = reader.requiredLabel("name") ?? ""
+    if var from = reader.map("from") {
+      let cluster = from.parsed("cluster", allowed: "a cluster or *") {
+        NameRules.isLabel($0) || $0 == "*" ? $0 : nil
+      }
+      let namespace = from.label("namespace")
+      let service = from.parsed("service", allowed: "namespace/name") {
+        $0.hasSuffix("*") ? nil : ServicePattern.valid($0)
+      }
+      if namespace != nil, service != nil {
+        from.report("service", "cannot be combined with namespace")
+      }
+      if from.isAbsent("cluster") {
+        from.missing("cluster", allowed: "a cluster, or \"*\" for every member")
+      }
+      source = Source(cluster: cluster == "*" ? nil : cluster, group: service ?? namespace)
+      from.refuseEmptyFields()
+      from.refuseUnknownFields()
+    } else {
+      reader.missing("from", allowed: "{cluster: ..., namespace or service: ...}")
+    }
+    if var to = reader.map("to") {
+      service = to.parsed("service", allowed: ServicePattern.rule, ServicePattern.valid) ?? ""
+      if to.isAbsent("service") { to.missing("service", allowed: ServicePattern.rule) }
+      ports = PolicyPort.readList(&to)
+      to.refuseEmptyFields()
+      to.refuseUnknownFields()
+    } else {
+      reader.missing("to", allowed: "{service: ..., ports: [...]}")
+    }
+    reader.refuseUnknownFields()
+  }
+
+  func write(_ writer: inout FieldWriter) {
+    var from = ["cluster": source.cluster ?? "*"]
+    from[source.group?.contains("/") == true ? "service" : "namespace"] = source.group
+    var to: [String: Value] = ["service": .string(service)]
+    if !ports.isEmpty { to["ports"] = .list(ports.map(\.value)) }
+    writer.put("name", .string(name))
+    writer.put("from", from)
+    writer.put("to", .map(fields: to))
+  }
+}

@@ -1,0 +1,139 @@
+internal import Base
+
+/// The section `slice/<s>/traffic`: which clusters serve which services. `docs/traffic.md` has examples.
+public struct SliceTraffic: Hashable, Sendable {
+  /// The first policy that selects a service decides. Without one, affinity and `dns.policy` decide.
+  public var policies: [TrafficPolicy]
+
+  public init(policies: [TrafficPolicy] = []) { self.policies = policies }
+
+  /// A headless name lists all endpoints (KEP-1645), so no wildcard narrows it.
+  func policy(for service: ServiceImport) -> TrafficPolicy? {
+    guard !policies.isEmpty else { return nil }
+    let patterns = ServicePattern.all(matching: service.service).prefix(
+      service.type == .headless ? 1 : 3)
+    return policies.first { patterns.contains(where: $0.services.contains) }
+  }
+}
+
+/// An order of places, or weights of clusters, and the capacity below which traffic spills over.
+public struct TrafficPolicy: Hashable, Sendable {
+  /// A group of clusters, as a client's cluster sees them.
+  public enum Place: Hashable, Sendable, CustomStringConvertible {
+    case local, zone, region, remote
+    /// Each remaining cluster by itself, the shortest round trip first.
+    case nearest
+    case rest
+    case cluster(String)
+
+    fileprivate static let words: [String: Place] = [
+      "local": .local, "zone": .zone, "region": .region, "remote": .remote, "nearest": .nearest,
+      "rest": .rest,
+    ]
+
+    fileprivate init?(_ text: String) {
+      let name = String(text.dropFirst("cluster/".count))
+      let isCluster = text.hasPrefix("cluster/") && NameRules.isLabel(name)
+      guard let place = isCluster ? .cluster(name) : Self.words[text] else { return nil }
+      self = place
+    }
+
+    public var description: String {
+      if case .cluster(let name) = self { return "cluster/\(name)" }
+      return Self.words.first { $0.value == self }?.key ?? ""
+    }
+  }
+
+  /// Patterns: `namespace/name`, `namespace/*` or `*`.
+  public var services: [String]
+  /// A cluster in none of these places gets no traffic.
+  public var order: [Place]
+  /// Weights from 0 to 1,000, keyed by cluster. They replace `order`; clusters without weight are the reserve.
+  public var weights: [String: Int]
+  /// The share of its usual endpoints that a place needs, 0 to 100. Envoy's overprovisioning factor gives about 70 too.
+  public var minReadyPercent: Int
+  /// The least number of endpoints that serve, whatever the usual number is.
+  public var minReadyEndpoints = 0
+
+  public static let defaultOrder: [Place] = [.local, .zone, .region, .rest]
+  public static let defaultPercent = 70
+
+  public init(
+    services: [String] = [], order: [Place] = defaultOrder, weights: [String: Int] = [:],
+    minReadyPercent: Int = defaultPercent
+  ) {
+    self.services = services
+    self.order = order
+    self.weights = weights
+    self.minReadyPercent = minReadyPercent
+  }
+
+  /// The policy of a service that the section does not select. An affinity holds while any endpoint is ready.
+  init(_ policy: SliceDNS.Policy, affinity: EndpointAffinity?) {
+    let others: Place = policy == .nearest ? .nearest : .remote
+    switch affinity {
+    case .remote?: self.init(order: [others, .local], minReadyPercent: 0)
+    case .local?: self.init(order: [.local, others], minReadyPercent: 0)
+    case nil where policy != .all: self.init(order: [.local, others])
+    default: self.init(order: [.rest])
+    }
+  }
+
+  /// The clusters that it names.
+  var clusters: [String] {
+    weights.keys.sorted()
+      + order.compactMap { if case .cluster(let name) = $0 { name } else { nil } }
+  }
+}
+
+extension SliceTraffic: SliceSection {
+  init(reading reader: inout FieldReader) {
+    policies = reader.list("policies", limit: 256).map { value, path in
+      var item = FieldReader(value, at: path, errors: reader.errors)
+      defer { item.refuseUnknownFields() }
+      return TrafficPolicy(reading: &item)
+    }
+  }
+
+  func write(_ writer: inout FieldWriter) {
+    writer.put("policies", policies, default: []) { .list($0.map { $0.value() }) }
+  }
+}
+
+extension TrafficPolicy: SliceSection {
+  init(reading reader: inout FieldReader) {
+    self.init(
+      services: reader.texts(
+        "services", limit: 64, allowed: ServicePattern.rule, ServicePattern.valid))
+    if reader.isAbsent("services") { reader.missing("services", allowed: "[namespace/name, ...]") }
+    let places = reader.texts(
+      "order", limit: 64, allowed: "local, zone, region, nearest, remote, rest or cluster/NAME"
+    ) { Place($0) }
+    if !places.isEmpty { order = places }
+    for (cluster, text) in reader.textMap("weights", limit: 256).sorted(by: <) {
+      guard NameRules.isLabel(cluster), let weight = Int(text), (0...1000).contains(weight) else {
+        reader.report(
+          "weights.\(FieldReader.bare(cluster))", "is not valid",
+          allowed: "a cluster with 0 to 1000")
+        continue
+      }
+      weights[cluster] = weight
+    }
+    if !places.isEmpty, !weights.isEmpty {
+      reader.report("weights", "cannot be combined with order")
+    }
+    minReadyPercent = reader.integer("minReadyPercent", in: 0...100) ?? Self.defaultPercent
+    minReadyEndpoints =
+      reader.integer("minReadyEndpoints", in: 0...LocalServices.endpointLimit) ?? 0
+  }
+
+  func write(_ writer: inout FieldWriter) {
+    writer.put("services", services)
+    if order != Self.defaultOrder { writer.put("order", order.map(\.description)) }
+    writer.put("weights", weights, default: [:]) {
+      .map(fields: $0.mapValues { .integer(Int64($0)) })
+    }
+    writer.put("minReadyPercent", minReadyPercent, default: Self.defaultPercent)
+    writer.put("minReadyEndpoints", minReadyEndpoints, default: 0)
+  }
+}

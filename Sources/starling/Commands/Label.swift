@@ -1,0 +1,24 @@
+import Admin
+import ArgumentParser
+
+struct Label: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    abstract: "Set labels of a cluster.",
+    discussion: """
+      Traffic policies read the labels `zone` and `region`. An empty value removes a label.
+
+      Example:
+        starling label eu-1 region=eu-central zone=eu-central-a
+      """)
+
+  @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
+  @Argument(help: ArgumentHelp("The labels to set.", valueName: "name=value")) var labels:
+    [LabelArgument]
+  @OptionGroup var change: ChangeOptions
+  @OptionGroup var common: CommonOptions
+
+  func run() async throws {
+    try await common.session().label(
+      cluster: cluster, Dictionary(labels.map { ($0.name, $0.value) }) { $1 }, change.request())
+  }
+}

@@ -1,0 +1,158 @@
+import Base
+import Controller
+import Replication
+import Slices
+import Testing
+
+/// The clusters a, b and c export `shop/api` with four Pods each; the tests look from a.
+@Suite struct SpilloverTests {
+  private var world: ControllerTests.World
+  private var now: UInt64 = 1_000_000
+  private var roundTrips: [String: Duration] = [:]
+  private let service = ServiceName(namespace: "shop", name: "api")
+
+  init() throws {
+    world = try ControllerTests.World()
+    for cluster in ["a", "b", "c"] { try export(cluster, ready: 4) }
+    _ = try selected()
+  }
+
+  private mutating func set(_ path: String, _ value: Value, in scope: Scope = .clusterset) {
+    world.set(path, value, in: scope)
+    world.controller.follow([path], from: world.registers)
+  }
+
+  private mutating func export(_ cluster: String, ready: Int, of listed: Int = 4) throws {
+    let block = try #require(world.controller.view.slices["blue"]?.member(cluster)?.block)
+    let endpoints = try (0..<listed).map {
+      ServiceEndpoint(
+        address: try #require(block.address(at: UInt128(100 + $0))), ready: $0 < ready)
+    }
+    let path = "slice/blue/export/\(cluster)/shop/api"
+    set(path, ServiceExport(cluster: cluster, service: service).value, in: .slice("blue"))
+    set(path + "/0", ExportShard(endpoints: endpoints).value, in: .slice("blue"))
+  }
+
+  private mutating func policy(_ fields: [String: Value]) {
+    set(
+      "slice/blue/traffic", ["policies": [.map(fields: fields.merging(["services": ["*"]]) { $1 })]]
+    )
+  }
+
+  /// One letter for each selected endpoint.
+  private mutating func selected(after seconds: UInt64 = 1) throws -> String {
+    now += seconds * 1000
+    world.controller.reach(heard: ["a", "b", "c"], tunnels: [:], roundTrips: roundTrips, now: now)
+    _ = world.pass(now: now)
+    let slice = try #require(world.controller.view.slices["blue"])
+    let imported = try #require(slice.service(service))
+    let selection = EndpointSelection(
+      imported, in: slice, reachability: try #require(world.controller.reachability["blue"]))
+    return imported.exports.flatMap { export in
+      selection.endpoints(of: export.cluster, among: export.endpoints).map { _ in export.cluster }
+    }.joined()
+  }
+
+  @Test mutating func trafficSpillsOverAsPodsFail() throws {
+    for (ready, expected) in [(3, "aaa"), (2, "aab"), (1, "abc"), (0, "bbbbcccc"), (4, "aaaa")] {
+      try export("a", ready: ready)
+      #expect(try selected() == expected)
+    }
+  }
+
+  @Test mutating func flappingPodsKeepTheBorrowedEndpoints() throws {
+    for (ready, expected) in [
+      (1, "abc"), (4, "aaaa"), (1, "abc"), (4, "aaaabc"), (1, "abc"), (4, "aaaabc"),
+    ] {
+      try export("a", ready: ready)
+      #expect(try selected() == expected)
+    }
+    #expect(world.controller.nextMilliseconds == now + 20_000)
+    #expect(try selected(after: 20) == "aaaa")
+    #expect(world.controller.nextMilliseconds == nil)
+  }
+
+  @Test mutating func aSmallerSizeBecomesUsualAndASurgeDoesNot() throws {
+    try export("a", ready: 1, of: 1)
+    #expect(try selected() == "abc")
+    #expect(try selected(after: 300) == "a")
+    for (ready, listed) in [(1, 2), (2, 2), (1, 1)] {
+      try export("a", ready: ready, of: listed)
+      #expect(try Set(selected()) == ["a"])
+    }
+    policy(["minReadyEndpoints": 5])
+    #expect(try selected() == "abbcc")
+  }
+
+  @Test mutating func theRegionLendsFirstUnlessItIsShortItself() throws {
+    for cluster in ["a", "c"] { set("cluster/\(cluster)", ["labels": ["region": "eu"]]) }
+    policy([:])
+    try export("a", ready: 1)
+    #expect(try selected() == "acc")
+    try export("c", ready: 2)
+    #expect(try selected() == "abb")
+    policy(["order": ["local", "region"]])
+    #expect(try selected() == "acc")
+  }
+
+  @Test mutating func theNearestClusterIgnoresJitter() throws {
+    policy(["order": ["nearest"]])
+    for (b, c, expected) in [(32, 30, "cccc"), (29, 33, "cccc"), (29, 60, "bbbb")] {
+      roundTrips = ["b": .milliseconds(b), "c": .milliseconds(c)]
+      #expect(try selected() == expected)
+    }
+  }
+
+  @Test mutating func weightsYieldToCapacity() throws {
+    policy(["weights": ["a": 75, "b": 25]])
+    #expect(try selected() == "aaab")
+    try export("a", ready: 1)
+    #expect(try selected() == "abbc")
+  }
+
+  @Test mutating func aDrainEmptiesAClusterInSteps() throws {
+    var admission = ClusterAdmission(isDrained: true)
+    admission.drainPeriod = now..<now + 9_000
+    set("cluster/a", admission.value)
+    for expected in ["aaab", "aabc", "aabc", "abbc", "bbbbcccc"] {
+      #expect(try selected(after: 2) == expected)
+    }
+  }
+
+  @Test mutating func aTinyHealthyClusterDoesNotTakeEverything() throws {
+    try export("c", ready: 1, of: 1)
+    _ = try selected() + selected(after: 300)
+    try export("a", ready: 0)
+    try export("b", ready: 2)
+    #expect(try selected() == "bbc")
+  }
+
+  @Test mutating func trafficStaysIfNoRuleLetsItLeave() throws {
+    set("slice/blue/access", ["mode": "Enforce"])
+    try export("a", ready: 2)
+    #expect(try selected() == "aa")
+    set("cluster/a", ["drained": true, "drainStart": 0, "drainEnd": .integer(Int64(now) + 9_000)])
+    #expect(try selected() == "aa")
+  }
+
+  @Test mutating func anOldVolumeKeepsTheAccessFilter() throws {
+    var old = world.controller
+    set("slice/blue/access", ["mode": "Enforce"])
+    old.inherited = InheritedRules(
+      saved: InheritedRules.saved(world.controller.rules(for: LocalServices(), [])))
+    for isConfirmed in [false, true] {
+      old.isConfirmed = isConfirmed
+      #expect(old.rules(for: LocalServices(), []).map { $0.access == nil } == [isConfirmed])
+    }
+  }
+
+  @Test mutating func newEndpointsWaitForTheAccessFilters() throws {
+    set("slice/blue/access", ["mode": "Enforce"])
+    policy(["order": ["cluster/b"]])
+    set("slice/blue/access/all", ["name": "all", "from": ["cluster": "a"], "to": ["service": "*"]])
+    #expect(try selected() == "bbbb")
+    try export("b", ready: 5, of: 5)
+    #expect(try selected() == "bbbb")
+    #expect(try selected(after: 2) == "bbbbb")
+  }
+}

@@ -1,0 +1,86 @@
+import Base
+import Testing
+
+@testable import Slices
+
+@Suite struct AccessTests {
+  private func spec(
+    from: Value = ["cluster": "a"], to: Value = ["service": "shop/*", "ports": [80]]
+  ) -> Value {
+    [
+      "cidr": "10.0.0.0/8",
+      "members": .list(["a", "b", "c"].map { ["cluster": $0, "namespaces": ["shop"]] }),
+      "access": ["rules": [["name": "web", "from": from, "to": to]]],
+    ]
+  }
+
+  private func compiler(ports: [ServicePort], endpoints: [String: Int] = ["b": 1]) throws
+    -> AccessCompiler
+  {
+    var world = World()
+    try world.apply(SliceManifest(document(spec())))
+    var slice = try #require(world.view.slices["blue"])
+    let exports = endpoints.map { cluster, count in
+      ServiceExport(
+        cluster: cluster, service: ServiceName(namespace: "shop", name: "db"), ports: ports,
+        endpoints: (0..<count).compactMap { slice.member(cluster)?.block?.address(at: UInt128($0)) }
+          .map { .init(address: $0) })
+    }
+    slice.services = [try #require(ServiceImport(merging: exports))]
+    return AccessCompiler(slice, cluster: "a", world.view)
+  }
+
+  @Test func aMistakeNeverWidensARule() {
+    #expect(errors(spec()).isEmpty)
+    #expect(errors(["cidr": "10.0.0.0/8", "access": .null]).count == 1)
+    for from: Value in [
+      [:], ["cluster": "a", "namespaces": "shop"], ["cluster": "a", "namespace": .null],
+    ] {
+      #expect(errors(spec(from: from)).count == 1)
+    }
+    for to: Value in [[:], ["service": "*", "ports": []], ["service": "*", "port": 80]] {
+      #expect(errors(spec(to: to)).count == 1)
+    }
+  }
+
+  @Test func rulesHaveRegistersOfTheirOwn() throws {
+    var world = World()
+    var manifest = try SliceManifest(document(spec()))
+    #expect(
+      try world.apply(manifest).writes.prefix(3).map(\.path) == [
+        "slice/blue/access/web", "slice/blue/access", "slice/blue",
+      ])
+    #expect(try SliceManifest(named: "blue", in: world.table)?.access == manifest.access)
+    #expect(try world.apply(SliceManifest(manifest.document())).isEmpty)
+    manifest.access.rules = []
+    #expect(try world.apply(manifest).writes.map(\.path) == ["slice/blue/access/web"])
+    world.set("slice/blue/access", ["mode": "OfALaterRelease"])
+    #expect(world.view.slices["blue"]?.access == SliceAccess(mode: .enforce))
+  }
+
+  @Test(arguments: [(81, [80, 8080]), (8080, [80])] as [(UInt16, [Int])])
+  func aTargetPortOpensNoOtherPortOfTheService(other: UInt16, open: [Int]) throws {
+    let ports = [
+      ServicePort(port: 80, targetPort: 8080), ServicePort(port: other, targetPort: 9090),
+    ]
+    let filter = try compiler(ports: ports).filter(callers: [IPAddress(v4: 1): []], endpoints: [])
+    #expect(filter.outbound.flatMap(\.permits).map(\.port?.port) == open)
+    #expect(AccessFilter(filter.json).outbound == filter.outbound)
+  }
+
+  @Test func aLargeExporterDisplacesNoOther() throws {
+    let compiler = try compiler(ports: [ServicePort(port: 80)], endpoints: ["b": 50_000, "c": 10])
+    #expect(compiler.truncated == ["b"])
+    #expect(
+      compiler.filter(callers: [IPAddress(v4: 1): []], endpoints: []).json.bytes.count
+        < AccessCompiler.byteLimit)
+  }
+
+  @Test func aDamagedFilterAllowsNothing() {
+    let permits: JSON = [
+      ["rule": "no name"], ["rule": "a", "port": "http"], ["rule": "a", "blocks": ["x"]],
+    ]
+    let filter = AccessFilter(["groups": ["no name": []], "inbound": [["permits": permits]]])
+    #expect(filter.isEnforced && filter.groups.isEmpty && filter.inbound[0].permits.isEmpty)
+  }
+}
