@@ -176,8 +176,13 @@ public struct Dissemination: Sendable {
       for peer in sample(changeset.scope)
       where push([changeset], to: peer, now: now, effects: &effects) { copies += 1 }
     }
+    // In a small slice the author pushes to every member itself, and a large changeset travels reliably.
+    let isRedundant =
+      origin != nil && changeset.scope != .clusterset
+      && changeset.encodedSize > SyncLimits.datagramBytes
+      && members[changeset.scope]?.count ?? 0 <= Overlay.floodSize
     for peer in neighbours(changeset.scope) where peer != origin {
-      let eager = arrival == .pushed && !isLazy(peer, changeset.scope)
+      let eager = arrival == .pushed && !isRedundant && !isLazy(peer, changeset.scope)
       if eager, push([changeset], to: peer, now: now, effects: &effects) {
         copies += 1
       } else if arrival != .bulk {
