@@ -1,4 +1,4 @@
-"""deploy/bench gossip|state|kill|attack|tunnel|kubernetes|diagnosis [--json]"""
+"""deploy/bench gossip|state|kill|attack|tunnel|kubernetes|diagnosis|access|memory [--json]"""
 
 import argparse
 import json
@@ -7,7 +7,7 @@ import sys
 
 from lab import clusters
 
-from . import attack, diagnosis, gossip, kill, kubernetes, tunnel
+from . import access, attack, diagnosis, gossip, kill, kubernetes, memory, tunnel
 
 
 def state(options):
@@ -84,6 +84,11 @@ def arguments():
     kind.add_argument("--peers", type=int, default=30)
     kind.add_argument("--services", type=int, default=1000)
     kind.add_argument("--runs", type=int, default=100, help="of doctor; each has to find nothing")
+    kind = add("access", access.main, "throughput with 1,000 access rules and with none (root, iperf3)")
+    kind.add_argument("--rounds", type=int, default=15)
+    kind = add("memory", memory.main, "one peer with the state of many clusters (root)")
+    kind.add_argument("--clusters", type=int, default=100)
+    kind.add_argument("--services", type=int, default=1000)
     return parser.parse_args()
 
 
