@@ -173,6 +173,28 @@ class Nodes(NodeCase):
         a.write()
         clusters.eventually(lambda: self.fails(client, at("b", 77)), 30, "the client is out")
 
+    def test_access_filters_know_the_links_of_pods(self):
+        a, b, both = self.sides("pod")
+        node, address = a.nodes[0], self.family.at("b", 77)
+        pods = {name: node.pod(name, "shop") for name in ("client", "stranger")}
+        real = dict(zip(("shop/client", "shop/stranger"), node.sources[self.family]))
+        self.serve(b.nodes[0].pod("web", "shop", export=77), "b-web")
+        node.settings["access"] = {
+            "groups": {"_all": list(real.values()), "shop/client": [real["shop/client"]]}, "pods": real,
+            "outbound": [{"addresses": [address, address], "permits": [{"rule": "web", "group": "shop/client"}]}]}
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        for name, pod in pods.items():
+            self.add(a, node, pod, name)
+        self.reaches(pods["client"], address, "b-web")
+        self.assertRaises(ConnectionRefusedError, self.get, pods["stranger"], address)
+        status = self.lab.directory / "a-node0.json.status"
+        clusters.eventually(lambda: f"{real['shop/stranger']}/{address}/" in status.read_text(), 30, "the report", 0.2)
+        b.nodes[0].settings["access"] = {}
+        b.write()
+        clusters.eventually(lambda: self.fails(pods["client"], address), 30, "the exporter refuses", 0.1)
+
     def test_endpoints_move_and_translate_ports(self):
         at = self.family.at
         a, b, both = self.sides("service")

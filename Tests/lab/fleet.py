@@ -1,5 +1,6 @@
 """A test case that starts from the demo: clusters a, b and c in the slice blue, with a web server in b."""
 
+import json
 import os
 import subprocess
 import unittest
@@ -27,6 +28,12 @@ class FleetCase(unittest.TestCase):
 
     def apply(self, text, cluster=None):
         return (cluster or self.a).cli("apply", "-f", "-", "--yes", stdin=text)
+
+    def change(self, **spec):
+        """Applies the demo's slice with these fields, and waits until it is in force."""
+        self.a.cli("apply", "-f", "-", "--yes", "--wait", stdin=json.dumps({
+            "apiVersion": "starling.dev/v1alpha1", "kind": "Slice", "metadata": {"name": demo.SLICE},
+            "spec": {"cidr": "10.11.0.0/16", "members": [{"cluster": name, "namespaces": ["*"]} for name in "abc"], **spec}}))
 
     def restart(self, cluster, **settings):
         cluster.kill()

@@ -31,6 +31,11 @@ def name(index):
     return f"web-{index}.{NAMESPACE}.svc.clusterset.local"
 
 
+def apply(context, objects):
+    text = "\n".join(json.dumps(dict(zip(("apiVersion", "kind", "metadata", "spec"), one))) for one in objects)
+    kubectl(context, "-n", NAMESPACE, "apply", "--server-side", "--force-conflicts", "-f", "-", text=text)
+
+
 def deploy(pair):
     """An exported server and a client in each cluster. Returns when each client reaches the other cluster."""
     image = os.environ.get("STARLING_TEST_IMAGE", "python:3-slim")
@@ -55,8 +60,7 @@ def deploy(pair):
                 "template": {"metadata": {"labels": {"app": "client"}}, "spec": {
                     "terminationGracePeriodSeconds": 0,
                     "containers": [{"name": "client", "image": image, "command": ["sleep", "infinity"]}]}}})]
-        text = "\n".join(json.dumps(dict(zip(("apiVersion", "kind", "metadata", "spec"), one))) for one in objects)
-        kubectl(context, "-n", NAMESPACE, "apply", "--server-side", "-f", "-", text=text)
+        apply(context, objects)
     for index, context in enumerate(pair):
         connect = f"import socket; socket.create_connection((b'{name(1 - index)}', 80), 2)"
         clusters.eventually(

@@ -114,7 +114,7 @@ class NodeCluster:
             "nodeAddress": node.address(family), "chunk": node.chunk(family),
             "nodes": [other.neighbour(family) for other in self.nodes if other is not node],
             "namespaces": ["shop"], "sources": node.sources[family],
-            "endpoints": node.endpoints[family],
+            "endpoints": node.endpoints[family], **node.settings,
             "gateways": [{"address": family.at(self.name, 1 + number),
                           "underlay": self.underlay.underlay(2 + number)}
                          for number in range(len(self.gateways))]}
@@ -187,6 +187,8 @@ class NodeHost:
         self.sources = {family: [] for family in cluster.families}
         self.endpoints = {family: [] for family in cluster.families}
         self.pods = {}
+        # Further fields of its slices.
+        self.settings = {}
         self.agent = None
 
     def address(self, family):
