@@ -159,8 +159,11 @@ public struct ClusterSurvey: Hashable, Sendable {
 
   // MARK: - What is there
 
+  /// By name, because ClusterProfiles and other types share the API group.
   private var serviceTypes: [KubernetesObject] {
-    facts.customResources.filter { $0.json.at("spec", "group") == .string(MCS.group) }
+    facts.customResources.filter {
+      ["\(ResourceType.serviceExports)", "\(ResourceType.serviceImports)"].contains($0.name)
+    }
   }
 
   /// Whether OpenShift's operator manages the cluster's DNS.

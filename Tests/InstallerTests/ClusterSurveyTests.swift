@@ -42,6 +42,16 @@ import Testing
     return ClusterSurvey(facts).problems(storageClass: nil, dns: nil)
   }
 
+  @Test func aClusterInventoryIsNotTheServicesAPI() throws {
+    var facts = try Self.good
+    facts.customResources = [
+      try Self.object(
+        #"{"metadata": {"name": "clusterprofiles.multicluster.x-k8s.io"}, "spec": {"group": "multicluster.x-k8s.io"}}"#
+      )
+    ]
+    #expect(ClusterSurvey(facts).needsServiceTypes)
+  }
+
   // MARK: - What has to be put right
 
   @Test func aGoodClusterHasNoProblem() throws {
