@@ -92,7 +92,9 @@ struct Liveness: Sendable {
     sentAt[slot] = now
     outcomes[slot] = .unanswered
     overdueAt = alive ? now + max(timing.fastProbeInterval, probeTimeout) : nil
-    nextProbe = now + timing.probeInterval
+    // On a grid, so that one wake-up serves the probes of many tunnels.
+    let offset = now.nanoseconds % max(1, timing.probeInterval.nanoseconds / 3)
+    nextProbe = now + (timing.probeInterval - .nanoseconds(offset))
     return (number, died)
   }
 

@@ -34,6 +34,8 @@ public struct TunnelControl: Sendable {
   var trustedStreams: Set<IPEndpoint> = []
   /// Links whose packets travel in one.
   var streaming: Set<LinkID> = []
+  /// By link, the facts from which the last report was made.
+  private var reported: [LinkFacts?] = []
 
   struct ClusterInSlice: Hashable, Comparable, Sendable {
     var slice: String
@@ -161,7 +163,13 @@ public struct TunnelControl: Sendable {
     case .stop:
       configure([], instant, &effects)
     }
-    publish(instant, &effects)
+    // Nearly all inputs are probes that change nothing. A report for each would cost the square of the links.
+    let facts = links.indices.map { self.facts(of: $0, instant) }
+    let isSame = exchange(&reported, with: facts) == facts
+    switch input {
+    case .message where isSame, .tick where isSame: break
+    default: publish(&effects)
+    }
   }
 
   /// Returns the time at which a `tick` is due next, seen from `now`.
@@ -227,15 +235,15 @@ public struct TunnelControl: Sendable {
     private var dead: [SessionID] = []
     private(set) var isLost = true
 
-    mutating func add(_ session: Session?, isLost: Bool) {
-      self.isLost = self.isLost && isLost
-      guard let session else { return }
-      if !session.liveness.alive {
-        dead.append(session.id)
-      } else if session.liveness.suspect {
-        suspect.append(session.id)
+    mutating func add(_ facts: LinkFacts) {
+      isLost = isLost && facts.isLost
+      guard let session = facts.session else { return }
+      if !facts.isAlive {
+        dead.append(session)
+      } else if facts.isSuspect {
+        suspect.append(session)
       } else {
-        answering.append(session.id)
+        answering.append(session)
       }
     }
 
@@ -245,22 +253,39 @@ public struct TunnelControl: Sendable {
     }
   }
 
+  private struct LinkFacts: Equatable, Sendable {
+    var session: SessionID?
+    var isLost: Bool
+    var isAlive = false
+    var isSuspect = false
+    var isStream = false
+    var pathLimit = 0
+  }
+
+  private mutating func facts(of number: Int, _ now: Instant) -> LinkFacts? {
+    guard let heldAt = links[number]?.heldAt else { return nil }
+    guard let session = session(links[number]?.active) else {
+      // A gateway that starts again has as long as one that falls silent.
+      return LinkFacts(isLost: now - heldAt >= timing.probeInterval * timing.missedProbes)
+    }
+    links[number]?.heldAt = now
+    return LinkFacts(
+      session: session.id, isLost: session.liveness.dead, isAlive: session.liveness.alive,
+      isSuspect: session.liveness.suspect,
+      isStream: isStream(session.target) || links[number]?.stream.isInterrupted == true,
+      pathLimit: session.path.limit)
+  }
+
   /// Tells routes and reachability where they changed.
-  private mutating func publish(_ now: Instant, _ effects: inout [TunnelEffect]) {
+  private mutating func publish(_ effects: inout [TunnelEffect]) {
     var routesNow: [String: [IPPrefix: Targets]] = [:]
     var reachableNow: Set<ClusterInSlice> = []
     for number in links.indices {
-      guard let link = links[number] else { continue }
-      let session = session(link.active)
-      if session != nil { links[number]?.heldAt = now }
-      // A gateway that starts again has as long as one that falls silent.
-      let patience = timing.probeInterval * timing.missedProbes
-      let isLost = session.map { $0.liveness.dead } ?? (now - link.heldAt >= patience)
-      let alive = session?.liveness.alive == true
+      guard let link = links[number], let facts = reported[number] else { continue }
       let id = link.config.id
-      if alive { reachableNow.insert(ClusterInSlice(slice: id.slice, cluster: id.cluster)) }
+      if facts.isAlive { reachableNow.insert(ClusterInSlice(slice: id.slice, cluster: id.cluster)) }
       for block in link.config.remoteBlocks {
-        routesNow[id.slice, default: [:]][block, default: Targets()].add(session, isLost: isLost)
+        routesNow[id.slice, default: [:]][block, default: Targets()].add(facts)
       }
     }
     for slice in Set(routes.keys).union(routesNow.keys).sorted() {

@@ -27,13 +27,13 @@ final class ControlLoop: Sendable {
     while true {
       let inputs = inbox.take()
       let (events, deadline) = state.lock.withLock { state in
-        if !stop.isSignalled {
-          for input in inputs { state.handle(input) }
-          if state.control.nextDeadline(SystemClock.now.instant) <= SystemClock.now.instant {
-            state.handle(.tick)
-          }
+        if !stop.isSignalled { for input in inputs { state.handle(input) } }
+        var deadline = state.control.nextDeadline(SystemClock.instant)
+        if !stop.isSignalled, deadline <= SystemClock.instant {
+          state.handle(.tick)
+          deadline = state.control.nextDeadline(SystemClock.instant)
         }
-        return (state.takeEvents(), state.control.nextDeadline(SystemClock.now.instant))
+        return (state.takeEvents(), deadline)
       }
       for event in events { onEvent(event) }
       if stop.isSignalled { return }
