@@ -200,8 +200,8 @@ MUTANTS = [
     ),
     (
         "dns: names are not rebuilt when clusters go", "Sources/Naming/Reconcile/DNSReconciler.swift",
-        "        let shifted = sources.reachability.changes(since: old.reachability)",
-        "        let shifted = MUTANT ? [] : sources.reachability.changes(since: old.reachability)",
+        "        let shifted = sources.reachability.changes(since: old.reachability, in: slice)",
+        "        let shifted = MUTANT ? [] : sources.reachability.changes(since: old.reachability, in: slice)",
     ),
     (
         "slices: the view does not follow exports", "Sources/Slices/View/ClustersetView.swift",

@@ -198,7 +198,7 @@ public struct ServicePlanner: Sendable {
       guard let new = next[name] else { continue }
       // Stale clusters show in an import's status.
       let changed = reachability[name].flatMap {
-        $0.stale == new.stale ? new.changes(since: $0) : nil
+        $0.stale == new.stale ? new.changes(since: $0, in: slice) : nil
       }
       dirty.formUnion(changed ?? Set(slice.services.map(\.service)))
     }

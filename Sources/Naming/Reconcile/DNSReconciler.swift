@@ -34,6 +34,7 @@ public struct DNSReconciler: Sendable {
   }
 
   private struct Made: Sendable {
+    var slice: SliceView
     var reachability: Reachability
     var otherMemberships: [MemberView]
     var names: SliceNames
@@ -72,17 +73,20 @@ public struct DNSReconciler: Sendable {
       }.map(\.member)
       var changed = (change?.services[slice.name] ?? []).union(input.changed)
       var kept: SliceNames?
-      if let old = made[slice.name], let change, !change.slices.contains(slice.name),
-        let shifted = sources.reachability.changes(since: old.reachability),
+      if let old = made[slice.name], let change,
+        let edited = change.slices.contains(slice.name)
+          ? slice.services(changedSince: old.slice) : [],
+        let shifted = sources.reachability.changes(since: old.reachability, in: slice),
         old.otherMemberships == sources.otherMemberships
       {
         kept = old.names
-        changed.formUnion(shifted)
+        changed.formUnion(shifted.union(edited))
       }
       let names =
         kept.flatMap { changed.isEmpty ? $0 : nil }
         ?? SliceNames(slice, sources, keeping: kept, but: changed)
       next[slice.name] = Made(
+        slice: slice,
         reachability: sources.reachability, otherMemberships: sources.otherMemberships, names: names
       )
     }
@@ -92,5 +96,20 @@ public struct DNSReconciler: Sendable {
       zones: input.zones, slices: slices.compactMap { next[$0.name]?.names },
       clients: input.clients, servers: input.servers, serial: serial,
       isComplete: input.isComplete)
+  }
+}
+
+extension SliceView {
+  /// Returns the services that differ; `nil` if anything else differs that may matter to names. Gateways do not.
+  fileprivate func services(changedSince old: SliceView) -> Set<ServiceName>? {
+    func settings(_ slice: SliceView) -> SliceView {
+      var out = slice
+      (out.services, out.problems) = ([], [])
+      for index in out.members.indices { out.members[index].gateways = [] }
+      return out
+    }
+    guard settings(self) == settings(old) else { return nil }
+    return Set(services.filter { old.service($0.service) != $0 }.map(\.service))
+      .union(old.services.map(\.service).filter { service($0) == nil })
   }
 }

@@ -33,13 +33,17 @@ public struct Reachability: Hashable, Sendable {
   }
 
   /// Returns the services whose selection may differ from that under `old`; `nil`: all.
-  public func changes(since old: Reachability) -> Set<ServiceName>? {
+  public func changes(since old: Reachability, in slice: SliceView) -> Set<ServiceName>? {
     var rest = old
-    (rest.capacities, rest.stale) = (capacities, stale)
+    (rest.capacities, rest.stale, rest.reachable) = (capacities, stale, reachable)
     guard rest == self else { return nil }
+    let flipped = reachable.symmetricDifference(old.reachable)
+    let exported =
+      flipped.isEmpty
+      ? [] : slice.services.filter { $0.exports.contains { flipped.contains($0.cluster) } }
     return Set(capacities.keys).union(old.capacities.keys).filter {
       capacities[$0] != old.capacities[$0]
-    }
+    }.union(exported.map(\.service))
   }
 
   public func canReach(_ cluster: String) -> Bool {
