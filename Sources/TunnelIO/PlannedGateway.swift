@@ -95,8 +95,7 @@ package final class PlannedGateway: GatewayRunner {
   /// Reads the status if there is a new one, and tells what changed.
   package func look() {
     let file = GatewayStatusFile.path(forPlan: path)
-    let modified =
-      (try? FileManager.default.attributesOfItem(atPath: file))?[.modificationDate] as? Date
+    let modified = FileStamp(file).map { Date(timeIntervalSince1970: $0.modified) }
     guard let modified, Date().timeIntervalSince(modified) < Self.silence else {
       return lose()
     }

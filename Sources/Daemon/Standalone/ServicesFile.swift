@@ -11,17 +11,13 @@ internal import Slices
 struct ServicesFile: Sendable {
   let path: String
   /// Of the last read.
-  private var seen: Stamp?
+  private var seen: FileStamp?
+  /// The file behind `path`, which may be a symbolic link.
+  private var target: URL?
   /// Written in place and not read yet, with the looks that found it unchanged.
-  private var pending: (stamp: Stamp, looks: Int)?
+  private var pending: (stamp: FileStamp, looks: Int)?
   private var isMissing = false
   private let writers = WriterWatch()
-
-  private struct Stamp: Equatable {
-    var inode: UInt64
-    var size: UInt64
-    var modified: Date
-  }
 
   struct Content: Sendable {
     var services: LocalServices
@@ -45,20 +41,17 @@ struct ServicesFile: Sendable {
   /// The content, if it changed since the last call. Throws an error of the whole file, once.
   mutating func readIfChanged(keeping old: LocalServices) throws(LocatedError) -> Content? {
     // A ConfigMap's file is a link that stays, to a file that is replaced.
-    let target = URL(filePath: path).resolvingSymlinksInPath()
-    let attributes = try? FileManager.default.attributesOfItem(atPath: target.path)
+    let stamp = FileStamp(path)
+    let target = (stamp == seen ? target : nil) ?? URL(filePath: path).resolvingSymlinksInPath()
+    self.target = target
     let hasWriter = writers.hasWriter(target)
-    defer { isMissing = attributes == nil }
-    guard let attributes else {
+    defer { isMissing = stamp == nil }
+    guard let stamp else {
       // A host that has no services needs no file.
       guard !isMissing, seen != nil || old != LocalServices() else { return nil }
       seen = nil
       throw LocatedError(file: path, reason: "is gone or cannot be read")
     }
-    let stamp = Stamp(
-      inode: (attributes[.systemFileNumber] as? NSNumber)?.uint64Value ?? 0,
-      size: (attributes[.size] as? NSNumber)?.uint64Value ?? 0,
-      modified: attributes[.modificationDate] as? Date ?? .distantPast)
     guard stamp != seen, isFinished(stamp, hasWriter: hasWriter) else { return nil }
     seen = stamp
     guard let data = FileManager.default.contents(atPath: path) else {
@@ -67,7 +60,7 @@ struct ServicesFile: Sendable {
     return try Self.read([UInt8](data), file: path, keeping: old)
   }
 
-  private mutating func isFinished(_ stamp: Stamp, hasWriter: Bool) -> Bool {
+  private mutating func isFinished(_ stamp: FileStamp, hasWriter: Bool) -> Bool {
     guard hasWriter || seen?.inode == stamp.inode else { return true }
     let looks = pending?.stamp == stamp ? (pending?.looks ?? 0) + 1 : 0
     pending = looks < (hasWriter ? Self.openPause : Self.pause) ? (stamp, looks) : nil

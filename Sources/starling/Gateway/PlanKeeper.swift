@@ -9,8 +9,8 @@ final class PlanKeeper {
   private let path: String
   private let gateway: Gateway
   private let who: Who
-  private var mark: PlanReader.Mark?
-  private var servicesMark: PlanReader.Mark?
+  private var mark: FileStamp?
+  private var servicesMark: FileStamp?
   private var complaint = ""
   private var nextCheck = Instant.zero
   /// Until then each turn writes the status: `apply --wait` waits for the new tunnels.
@@ -40,7 +40,7 @@ final class PlanKeeper {
   }
 
   /// - Parameter mark: of the plan, from before `file` was read: what replaces it meanwhile is a change.
-  init(path: String, mark: PlanReader.Mark?, file: GatewayPlanFile, gateway: Gateway) {
+  init(path: String, mark: FileStamp?, file: GatewayPlanFile, gateway: Gateway) {
     self.path = path
     self.gateway = gateway
     who = Who(file)
@@ -64,7 +64,7 @@ final class PlanKeeper {
 
   /// A turn without a signal.
   func look() {
-    let now = PlanReader.mark(path)
+    let now = FileStamp(path)
     if now != mark {
       mark = now
       if now != nil { reload() }
@@ -85,7 +85,7 @@ final class PlanKeeper {
   @discardableResult
   private func lookAtServices() -> Bool {
     let path = GatewayServicesFile.path(forPlan: path)
-    guard let now = PlanReader.mark(path), now != servicesMark else { return false }
+    guard let now = FileStamp(path), now != servicesMark else { return false }
     servicesMark = now
     do {
       services = try GatewayServicesFile.read(

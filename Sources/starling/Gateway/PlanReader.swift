@@ -3,21 +3,6 @@ import TunnelIO
 
 /// Reads the plan, and refuses one that others can read.
 enum PlanReader {
-  /// It differs for another file or other content; `nil` if the file does not exist.
-  struct Mark: Equatable {
-    var inode: UInt64
-    var size: Int
-    var modified: Date
-  }
-
-  static func mark(_ path: String) -> Mark? {
-    guard let found = try? FileManager.default.attributesOfItem(atPath: path) else { return nil }
-    return Mark(
-      inode: (found[.systemFileNumber] as? NSNumber)?.uint64Value ?? 0,
-      size: (found[.size] as? NSNumber)?.intValue ?? 0,
-      modified: found[.modificationDate] as? Date ?? .distantPast)
-  }
-
   static func read(_ path: String) throws -> (file: GatewayPlanFile, digest: String) {
     let bytes = try bytes(path, limit: GatewayPlanFile.limit)
     do {

@@ -37,7 +37,7 @@ struct StarlingGateway: ParsableCommand {
     signals.tick(every: PlanKeeper.interval)
     do {
       if wait, !waitForPlan(signals) { return }
-      let mark = PlanReader.mark(plan)
+      let mark = FileStamp(plan)
       let (file, digest) = try PlanReader.read(plan)
       let gateway = try Gateway(
         GatewayConfiguration(
