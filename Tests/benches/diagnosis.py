@@ -78,7 +78,8 @@ def page_figures(lab, peer):
 
 
 def main(options):
-    with clusters.Lab() as lab:
+    # As in Kubernetes, the gateway of the measured peer is a process of its own.
+    with clusters.Lab(gateway_processes={"c00": 1}) as lab:
         peer = form(lab, options)
         result = {"peers": options.peers, "services": len(peer.api("/v1/services"))} | page_figures(lab, peer)
         runs = []
