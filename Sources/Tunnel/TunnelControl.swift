@@ -60,7 +60,7 @@ public struct TunnelControl: Sendable {
     var responding: Handshake?
     /// The session that carries the link's traffic.
     var active: SessionID?
-    /// When it had a session last, or was made.
+    /// When it lost its last session, or was made.
     var heldAt: Instant
     /// A full handshake is wanted although there is a session.
     var wantsRenewal = false
@@ -138,7 +138,11 @@ public struct TunnelControl: Sendable {
     case .datagram(let bytes, let source): receive(bytes, from: source, instant, &effects)
     case .heard(let id, let epoch): heard(id, epoch, instant, &effects)
     case .moved(let id, let endpoint): challenge(id, at: endpoint, instant, &effects)
-    case .message(let id, let bytes): receive(bytes, on: id, instant, &effects)
+    case .message(let id, let bytes):
+      let link = session(id)?.link
+      receive(bytes, on: id, instant, &effects)
+      // Nearly all are probes that change nothing. A report for each would cost the square of the links.
+      if let link, facts(of: link, instant) == reported[link] { return }
     case .worn(let id):
       if isOpen(id) { sessions[id.slot]?.epochs.want() }
       tickSessions(instant, &effects)
@@ -163,13 +167,10 @@ public struct TunnelControl: Sendable {
     case .stop:
       configure([], instant, &effects)
     }
-    // Nearly all inputs are probes that change nothing. A report for each would cost the square of the links.
     let facts = links.indices.map { self.facts(of: $0, instant) }
-    let isSame = exchange(&reported, with: facts) == facts
-    switch input {
-    case .message where isSame, .tick where isSame: break
-    default: publish(&effects)
-    }
+    if case .tick = input, facts == reported { return }
+    reported = facts
+    publish(&effects)
   }
 
   /// Returns the time at which a `tick` is due next, seen from `now`.
@@ -263,12 +264,12 @@ public struct TunnelControl: Sendable {
   }
 
   private mutating func facts(of number: Int, _ now: Instant) -> LinkFacts? {
-    guard let heldAt = links[number]?.heldAt else { return nil }
     guard let session = session(links[number]?.active) else {
+      if number < reported.count, reported[number]?.session != nil { links[number]?.heldAt = now }
+      guard let heldAt = links[number]?.heldAt else { return nil }
       // A gateway that starts again has as long as one that falls silent.
       return LinkFacts(isLost: now - heldAt >= timing.probeInterval * timing.missedProbes)
     }
-    links[number]?.heldAt = now
     return LinkFacts(
       session: session.id, isLost: session.liveness.dead, isAlive: session.liveness.alive,
       isSuspect: session.liveness.suspect,
