@@ -258,7 +258,9 @@ final class StandalonePlatform: Platform {
       state.isDirty = false
       return true
     }) {
-      await pass()
+      let time = await ContinuousClock().measure { await pass() }
+      // Planning shares the peer's loop. Without a rest, a busy host misses probes, and each missed probe asks for a pass.
+      if time > .milliseconds(50) { try? await Task.sleep(for: min(time * 2, .seconds(1))) }
     }
   }
 

@@ -68,6 +68,7 @@ public struct ClustersetView: Sendable {
     // Exports and endpoints, which change most, are read one by one.
     var exports: [String: Set<String>] = [:]
     var services: [String: Set<ServiceName>] = [:]
+    var gateways: Set<String> = []
     var clustersTouched = false
     for text in paths {
       switch SlicePath(text) {
@@ -76,9 +77,9 @@ public struct ClustersetView: Sendable {
       case .export(let slice, _, _), .exportShard(let slice, _, _, _):
         exports[slice, default: []].insert(text)
       case .slice(let slice), .section(let slice, _), .member(let slice, _),
-        .accessRule(let slice, _),
-        .gateway(let slice, _, _):
+        .accessRule(let slice, _):
         touched.insert(slice)
+      case .gateway(let slice, _, _): gateways.insert(slice)
       }
     }
     for name in exports.keys where drafts[name] == nil { touched.insert(name) }
@@ -93,6 +94,12 @@ public struct ClustersetView: Sendable {
         ? nil : SliceDraft(name, from: source, previous: drafts[name])
       structureTouched = structureTouched || draft?.structure != drafts[name]?.structure
       drafts[name] = draft
+    }
+    for name in gateways.subtracting(touched) {
+      let before = drafts[name]?.structure
+      drafts[name]?.updateGateways(from: source)
+      structureTouched = structureTouched || drafts[name]?.structure != before
+      touched.insert(name)
     }
     // Slices that share a cluster with a touched one may conflict with it now, or no longer; exports
     // and endpoints concern their own slice only.

@@ -116,6 +116,14 @@ struct SliceDraft: Sendable {
       .mapValues { $0.map { ExportAge($0) }.sorted() }
   }
 
+  /// Reads the gateways again. They change often while a slice starts, and leave the exports as they are.
+  mutating func updateGateways(from source: some RegisterSource) {
+    let previous = self
+    gateways = [:]
+    problems.removeAll { $0.path.hasPrefix("slice/\(previous.name)/gateway/") }
+    readGateways(source, previous)
+  }
+
   /// Reads again the exports and shards that were written, and nothing else: what a change costs
   /// does not depend on how many there are.
   ///
