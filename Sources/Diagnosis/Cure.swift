@@ -1,3 +1,4 @@
+internal import Base
 internal import Nodes
 internal import Slices
 
@@ -99,7 +100,10 @@ struct Cure {
     case .packetRulesMissing: "apt-get install nftables"
     case .forwardingOff: "sysctl -w net/ipv4/conf/\(self[0])/forwarding=1"
     case .firewallDropsForwarding:
-      FirewallChain(path: arguments)?.fix(prefix: GatewayDevice.namePrefix) ?? ""
+      FirewallChain(path: Array(arguments.prefix(3))).map { chain in
+        let local = arguments.dropFirst(3).compactMap { IPPrefix($0).flatMap(chain.fix(block:)) }
+        return ([chain.fix(prefix: GatewayDevice.namePrefix)] + local).joined(separator: "; ")
+      } ?? ""
     case .routeConflict: "ip route del \(self[0])"
     case .rightsMissing, .crdMissing:
       "starling install --context \"$(kubectl config current-context)\""

@@ -62,10 +62,13 @@ package struct HostExamination: Sendable {
       ? [] : [Finding(.packetRulesMissing, "table/starling", "nft does not list it")]
     guard case let families = Set(guests.map(\.family)), !families.isEmpty else { return out }
     for chain in await firewall.obstacles(for: families) {
+      let blocks = slices.flatMap { [$0.block, $0.ipv6Cidr?.embedding($0.block)] }.compactMap {
+        $0?.description
+      }.prefix(8)
       out.append(
         Finding(
           .firewallDropsForwarding, "chain/\(chain.path[2])",
-          "the chain \(chain) drops what this host forwards", arguments: chain.path))
+          "the chain \(chain) drops what this host forwards", arguments: chain.path + blocks))
     }
     return out
   }

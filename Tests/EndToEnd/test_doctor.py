@@ -42,6 +42,7 @@ class Doctor(fleet.FleetCase):
             self.assertEqual(self.findings(), [])
         self.b.node.check(["iptables-nft", "-P", "FORWARD", "DROP"])
         self.cure("FirewallDropsForwarding", "b")
+        self.assertEqual(self.b.fetch("shop", f"http://{self.story.address}:8080/")[0], 200)
         self.block(self.a, "reject with icmpx admin-prohibited", "forward")
         self.cure("FirewallDropsForwarding", "a")
         self.b.node.check(["sysctl", "-w", "net.ipv4.conf.shop2.forwarding=0"])

@@ -37,6 +37,16 @@ public struct FirewallChain: Hashable, Sendable, CustomStringConvertible {
       : "nft insert rule \(self) \(transport) dport \(port) accept"
   }
 
+  /// Returns the command that accepts connections from a host's workloads to its own exports, which pass no slice device.
+  /// `nil` if the chain does not see the block's family.
+  public func fix(block: IPPrefix) -> String? {
+    let ip = block.network.family == .v4 ? "ip" : "ip6"
+    guard path[0] == ip || path[0] == "inet" else { return nil }
+    return path[2] == "FORWARD"
+      ? "\(iptables) -I FORWARD -m conntrack --ctstate DNAT --ctorigdst \(block) -j ACCEPT"
+      : "nft insert rule \(self) ct status dnat ct original \(ip) daddr \(block) accept"
+  }
+
   private var iptables: String { path[0] == "ip6" ? "ip6tables" : "iptables" }
 
   public var description: String { path.joined(separator: " ") }
