@@ -78,10 +78,11 @@ public struct AccessReport: Codable, Hashable, Sendable {
         ports.first { $0.port == port.port }, ports.first { $0.targetPort == port.port }
       )
       if let known = isInbound ? behind : exact ?? behind { port.port = Int(known.port) }
-      let isAllowed = slice.access.rules(from: origin, to: export.service).contains { rule in
-        (rule.ports.isEmpty || rule.ports.contains(port))
-          && (isInbound || rule.source.group.map { groups?.contains($0) == true } ?? true)
-      }
+      let isAllowed = slice.access.rules(from: origin, to: export.service, ports: export.ports)
+        .contains { rule in
+          (rule.ports.isEmpty || rule.ports.contains(port))
+            && (isInbound || rule.source.group.map { groups?.contains($0) == true } ?? true)
+        }
       if isAllowed { return nil }
     }
     return Refusal(

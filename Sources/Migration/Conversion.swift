@@ -75,7 +75,7 @@ public struct Conversion: Sendable {
       if let below = known[field.name] {
         noteUnknown(field.value, below, "\(path).\(field.name)")
       } else {
-        note(.dropped, "\(path).\(field.name)", "Starling has no such setting")
+        note(.dropped, "\(path).\(field.name)", "the import does not convert this field")
       }
     }
   }

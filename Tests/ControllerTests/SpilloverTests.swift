@@ -29,7 +29,9 @@ import Testing
         address: try #require(block.address(at: UInt128(100 + $0))), ready: $0 < ready)
     }
     let path = "slice/blue/export/\(cluster)/shop/api"
-    set(path, ServiceExport(cluster: cluster, service: service).value, in: .slice("blue"))
+    set(
+      path, ServiceExport(cluster: cluster, service: service, ports: [ServicePort(port: 80)]).value,
+      in: .slice("blue"))
     set(path + "/0", ExportShard(endpoints: endpoints).value, in: .slice("blue"))
   }
 
@@ -128,6 +130,9 @@ import Testing
   }
 
   @Test mutating func trafficStaysIfNoRuleLetsItLeave() throws {
+    set(
+      "slice/blue/access/typo",
+      ["name": "typo", "from": ["cluster": "a"], "to": ["service": "*", "ports": [81]]])
     set("slice/blue/access", ["mode": "Enforce"])
     try export("a", ready: 2)
     #expect(try selected() == "aa")

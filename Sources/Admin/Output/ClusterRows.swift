@@ -15,6 +15,7 @@ public struct ClusterRow: Codable, Hashable, Sendable {
   public var version: String?
   public var peers: [APIMember]
   public var slices: [String]
+  public var isDrained = false
 
   public static func rows(
     _ registers: APIRegisters, members: [APIMember], slices: [APISlice]
@@ -36,7 +37,8 @@ public struct ClusterRow: Codable, Hashable, Sendable {
         labels: admission?.labels ?? [:], latitude: admission?.location?.latitude,
         longitude: admission?.location?.longitude,
         version: peers.compactMap(\.version).first, peers: peers,
-        slices: slices.filter { $0.members.contains { $0.cluster == name } }.map(\.name))
+        slices: slices.filter { $0.members.contains { $0.cluster == name } }.map(\.name),
+        isDrained: admission?.isDrained ?? false)
     }
   }
 
@@ -51,7 +53,8 @@ public struct ClusterRow: Codable, Hashable, Sendable {
       [
         "\(row.name)",
         Table.Cell(
-          row.state, APIMember.State(rawValue: row.state).map { Tables.tone($0) } ?? .faint),
+          row.state + (row.isDrained ? ",drained" : ""),
+          APIMember.State(rawValue: row.state).map { Tables.tone($0) } ?? .faint),
         "\(row.peers.count)", Table.Cell(row.slices.joined(separator: ",")),
         Table.Cell(row.version),
         Table.Cell(

@@ -6,6 +6,7 @@ internal import Kubernetes
 internal import Peer
 internal import PeerIO
 internal import Slices
+internal import Synchronization
 internal import TunnelIO
 
 extension Examiner {
@@ -62,7 +63,8 @@ extension Examiner {
     guard platform?.hostSlices != nil, let found = ResolvedService(name, in: await view(), self)
     else { return [] }
     let (port, isUDP) = (found.port?.port ?? 0, found.port?.transport == .udp)
-    let rules = found.slice.access.rules(from: cluster, to: found.service.service)
+    let rules = found.slice.access.rules(
+      from: cluster, to: found.service.service, ports: found.service.ports)
     if found.slice.access.mode != .off, rules.allSatisfy({ $0.source.group != nil }) {
       return [
         ProbeResult(
@@ -127,13 +129,30 @@ extension Examiner {
     out.clusters = view.clusters.mapValues {
       !heard.contains($0.name) ? "unreachable" : $0.admission.isDrained ? "drained" : "alive"
     }
-    out.services = Overview.services(view, cluster: cluster)
+    let services = overviewServices.of(view, cluster: cluster)
     out.changes = await engine.recentChanges().list.suffix(Self.shownChanges).map {
       Overview.Change(id: $0.id.short, message: $0.message, pushedAt: $0.pushedAt)
     }
-    let current = "\(out.hashValue.magnitude)"
+    let current = "\((out.hashValue ^ services.hash).magnitude)"
+    out.services = services.list
     if current == revision { out = Overview() }
     out.revision = current
     return out
+  }
+}
+
+/// The dashboard asks twice a second, and the services seldom change.
+final class OverviewServices: Sendable {
+  private let last = Mutex<(slices: [String: SliceView], list: [Overview.Service], hash: Int)>(
+    ([:], [], 0))
+
+  func of(_ view: ClustersetView, cluster: String) -> (list: [Overview.Service], hash: Int) {
+    last.withLock { last in
+      if exchange(&last.slices, with: view.slices) != view.slices {
+        last.list = Overview.services(view, cluster: cluster)
+        last.hash = last.list.hashValue
+      }
+      return (last.list, last.hash)
+    }
   }
 }

@@ -19,6 +19,7 @@ struct Examiner: Sendable {
   let configuration: DaemonConfiguration
   let engine: PeerEngine
   let platform: (any Platform)?
+  let overviewServices = OverviewServices()
 
   /// The number of peers that one examination probes. Together the peers of a larger ClusterSet still probe each one.
   static let probedPeers = 64

@@ -20,9 +20,15 @@ public struct SliceAccess: Hashable, Sendable {
   public init(mode: Mode = .off) { self.mode = mode }
 
   /// Returns the rules that let any caller in a cluster reach any port of a service.
-  public func rules(from cluster: String, to service: ServiceName) -> [AccessRule] {
+  public func rules(from cluster: String, to service: ServiceName, ports: [ServicePort])
+    -> [AccessRule]
+  {
     let patterns = ServicePattern.all(matching: service)
-    return rules.filter { $0.source.cluster ?? cluster == cluster && patterns.contains($0.service) }
+    let offered = Set(ports.map { PolicyPort(port: Int($0.port), transport: $0.transport) })
+    return rules.filter {
+      $0.source.cluster ?? cluster == cluster && patterns.contains($0.service)
+        && ($0.ports.isEmpty || offered.isEmpty || !offered.isDisjoint(with: $0.ports))
+    }
   }
 }
 

@@ -32,7 +32,7 @@ public struct EndpointSelection: Hashable, Sendable {
     keptLast = reachable.isEmpty && !serving.isEmpty && slice.dns.keepLast
     var usable = Set(keptLast ? serving : reachable).subtracting(reachability.drained)
     if slice.access.mode == .enforce, usable.count > 1, usable.contains(local),
-      slice.access.rules(from: local, to: service.service).isEmpty
+      slice.access.rules(from: local, to: service.service, ports: service.ports).isEmpty
     {
       usable = [local]
     }

@@ -90,7 +90,7 @@ public struct ServiceExplanation: Hashable, Sendable {
   ) {
     guard slice.access.mode != .off, service.clusters != [local] else { return }
     let title = "an access rule lets \(local) call it"
-    let rules = slice.access.rules(from: local, to: service.service)
+    let rules = slice.access.rules(from: local, to: service.service, ports: service.ports)
     guard rules.isEmpty else {
       return add(
         .passed, title,
