@@ -21,7 +21,10 @@ def milliseconds(action):
 
 
 def manifest(lab, ttl):
-    return demo.manifest(lab.clusters, f"{ttl}s").replace("maxClusters: 16", "maxClusters: 64")
+    """The measured peer has a tunnel to every other. The probes of all 435 pairs would fill two cores."""
+    first, *others = lab.clusters
+    topology = json.dumps({"mode": "Custom", "links": [[first, other] for other in others]})
+    return demo.manifest(lab.clusters, f"{ttl}s").replace("maxClusters: 16", "maxClusters: 64") + f"  topology: {topology}\n"
 
 
 def form(lab, options):
@@ -33,6 +36,8 @@ def form(lab, options):
         peer.start((lab if peer is peers[0] else peers[0]).cli("token", "create", "--cluster", peer.name).strip())
         peer.wait_joined()
     peers[0].cli("apply", "-f", "-", "--wait", "--wait-timeout", "120s", stdin=manifest(lab, 2))
+    clusters.eventually(lambda: len(peers[0].api("/v1/services")) == options.services, 120, "all services", 2)
+    clusters.eventually(lambda: peers[0].cli("doctor", check=False).returncode == 0, 120, "the start is over", 2)
     return peers[0]
 
 
