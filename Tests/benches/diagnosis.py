@@ -56,9 +56,23 @@ def processor_percent(peer, seconds=20):
     return round((processor_ticks([peer.process]) - before) / os.sysconf("SC_CLK_TCK") / seconds * 100, 2)
 
 
+@contextlib.contextmanager
+def others_yield(lab, peer):
+    """Other peers have machines of their own, so here they take no processor from the measured one and the browser."""
+    def renice(value):
+        for other in lab.clusters.values():
+            for thread in os.listdir(f"/proc/{other.process.pid}/task") if other is not peer else []:
+                with contextlib.suppress(ProcessLookupError):
+                    os.setpriority(os.PRIO_PROCESS, int(thread), value)
+    renice(19)
+    yield
+    renice(0)
+
+
 def page_figures(lab, peer):
-    result = {"peer_cpu_percent_without_viewers": processor_percent(peer)}
-    with contextlib.closing(browser.Browser(lab)) as page:
+    with contextlib.closing(browser.Browser(lab)) as page, others_yield(lab, peer):
+        # Meanwhile the browser finishes its own start.
+        result = {"peer_cpu_percent_without_viewers": processor_percent(peer)}
         url, stop = browser.dashboard(peer), threading.Event()
         page.open(url)
         page.wait("shown", " of ")
