@@ -46,7 +46,7 @@ actor DashboardModel {
           try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await self.poll { try await self.readOverview(client) } }
             group.addTask {
-              try await self.poll(rest: .seconds(5)) { try await self.readDetails(client) }
+              try await self.poll(rest: .seconds(10)) { try await self.readDetails(client) }
             }
             group.addTask { try await self.poll { try await self.readDoctor(client) } }
             try await group.next()
