@@ -17,7 +17,7 @@ struct GatewayTests {
   }
 
   /// After its last packet ping waits for only one interval, so the interval has to outlast a busy machine.
-private func ping(_ pair: GatewayPair, from index: Int, count: Int = 20) -> String {
+  private func ping(_ pair: GatewayPair, from index: Int, count: Int = 20) -> String {
     let target = index == 0 ? GatewayPair.innerB : GatewayPair.innerA
     return GatewayLab.output(
       "ip netns exec \(pair.namespace(index)) ping -q -c \(count) -l \(count) -i 2 -W 1 \(target)"
