@@ -72,6 +72,8 @@ import Testing
     var network = SimulatedNetwork.pair(seed: 4)
     network.run(for: .seconds(3))
     let said = network.recorded.filter { $0.from == network.gateways[1].endpoint }
+    // A copy is a replay only after the original has arrived.
+    network.run(for: .milliseconds(100))
     for entry in said {
       network.gateways[0].arrive(entry.bytes, from: Self.elsewhere, network.time)
     }
