@@ -297,7 +297,8 @@ class Lab:
         self.wan = None
         if isolated:
             self.wan = self.namespace("wan")
-            self.wan.ip("link add br0 type bridge")
+            # Without its own, a bridge takes the lowest address of its ports, and each new port can outdate ARP caches.
+            self.wan.ip("link add br0 address 02:00:00:00:00:01 type bridge")
             self.wan.ip("link set br0 up")
 
     def __enter__(self):
