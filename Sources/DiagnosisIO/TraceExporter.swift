@@ -26,7 +26,12 @@ package final class TraceExporter: Sendable {
         request.method = .POST
         request.headers.add(name: "content-type", value: "application/json")
         request.body = .bytes(ByteBuffer(bytes: body.bytes))
-        let status = try? await HTTPClient.shared.execute(request, timeout: .seconds(5)).status
+        var status: HTTPResponseStatus?
+        // A collector may close a connection just as it is used again.
+        for attempt in 0..<4 where status == nil {
+          try? await Task.sleep(for: .milliseconds(100 * attempt))
+          status = try? await HTTPClient.shared.execute(request, timeout: .seconds(5)).status
+        }
         if status != .ok, !wasFailing {
           logger.warning("the collector at traces.url does not accept spans")
         }

@@ -90,12 +90,15 @@ class Peers(fleet.FleetCase):
         clusters.eventually(lambda: 'cluster="c"' not in self.scrape(), 40, "the alerts of a removed cluster end", 0.2)
 
     def test_a_change_is_one_trace(self):
-        spans = []
+        spans, tried = [], set()
 
         class Collector(http.server.BaseHTTPRequestHandler):
             def do_POST(self):
                 body, = json.loads(self.rfile.read(int(self.headers["content-length"])))["resourceSpans"]
                 cluster = body["resource"]["attributes"][1]["value"]["stringValue"]
+                key = body["scopeSpans"][0]["spans"][0]["spanId"]
+                if key not in tried:  # The first attempt gets no answer.
+                    return tried.add(key)
                 spans.extend(span | {"cluster": cluster} for span in body["scopeSpans"][0]["spans"])
                 self.send_response_only(200)
                 self.end_headers()
