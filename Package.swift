@@ -165,8 +165,9 @@ let package = Package(
       ], exclude: ["Schema"], swiftSettings: settings),
 
     // The adapters. X decides, XIO does; each outside library is used by one of them.
+    adapter("POSIX", ["Base"], []),
     adapter(
-      "Host", ["Base", "CLinux"],
+      "Host", ["Base", "POSIX"],
       [
         .product(name: "Logging", package: "swift-log"),
         .product(name: "CoreMetrics", package: "swift-metrics"),
@@ -178,14 +179,14 @@ let package = Package(
       [.product(name: "DequeModule", package: "swift-collections")]
         + nio("NIOCore", "NIOPosix", "NIOSSL")),
     adapter(
-      "Identity", ["Base", "CSodium", "Host", "Wire"],
+      "Identity", ["Base", "CSodium", "POSIX", "Wire"],
       [
         .product(name: "Crypto", package: "swift-crypto"),
         .product(name: "SwiftASN1", package: "swift-asn1"),
         .product(name: "X509", package: "swift-certificates"),
       ]),
     adapter(
-      "API", ["Base", "Host", "Identity", "Replication", "Sockets"],
+      "API", ["Base", "Host", "Identity", "POSIX", "Replication", "Sockets"],
       [
         .product(name: "HTTPTypes", package: "swift-http-types"),
         .product(name: "Hummingbird", package: "hummingbird"),
@@ -197,21 +198,22 @@ let package = Package(
     adapter(
       "PeerIO",
       [
-        "Base", "CLinux", "CLZ4", "Host", "Identity", "Membership", "Peer", "Replication", "Slices",
-        "Sockets", "Wire",
+        "Base", "CLinux", "CLZ4", "Host", "Identity", "Membership", "Peer", "POSIX", "Replication",
+        "Slices", "Sockets", "Wire",
       ],
       [
         .product(name: "GRDB", package: "GRDB.swift"),
         .product(name: "Logging", package: "swift-log"),
       ] + nio("NIOCore", "NIOPosix", "NIOSSL", "NIOTLS")),
     adapter(
-      "TunnelIO", ["API", "Base", "CIPsecMB", "CLinux", "COpenSSL", "Host", "Sockets", "Tunnel"],
+      "TunnelIO",
+      ["API", "Base", "CIPsecMB", "CLinux", "COpenSSL", "Host", "POSIX", "Sockets", "Tunnel"],
       [
         .product(name: "Hummingbird", package: "hummingbird"),
         .product(name: "Logging", package: "swift-log"),
       ] + nio("NIOCore", "NIOPosix")),
     adapter(
-      "KubernetesIO", ["Base", "Host", "Identity", "Kubernetes"],
+      "KubernetesIO", ["Base", "Host", "Identity", "Kubernetes", "POSIX"],
       [
         .product(name: "AsyncHTTPClient", package: "async-http-client"),
         .product(name: "Logging", package: "swift-log"),
@@ -219,13 +221,14 @@ let package = Package(
       ] + nio("NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "NIOWebSocket")),
     // Between the API server and the processes that have no rights there: gateways and node agents.
     adapter(
-      "Feeds", ["Base", "Host", "Kubernetes", "KubernetesIO", "Nodes", "Tunnel", "TunnelIO"],
+      "Feeds", ["Base", "Kubernetes", "KubernetesIO", "Nodes", "POSIX", "Tunnel", "TunnelIO"],
       [
         .product(name: "Logging", package: "swift-log"),
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
       ]),
     adapter(
-      "DiagnosisIO", ["Base", "Diagnosis", "Host", "Naming", "Nodes", "Slices", "Sockets"],
+      "DiagnosisIO",
+      ["Base", "Diagnosis", "Host", "Naming", "Nodes", "POSIX", "Slices", "Sockets"],
       [
         .product(name: "AsyncHTTPClient", package: "async-http-client"),
         .product(name: "Logging", package: "swift-log"),
@@ -234,22 +237,19 @@ let package = Package(
       "Daemon",
       [
         "API", "Base", "Controller", "Diagnosis", "DiagnosisIO", "Feeds", "Host", "Identity",
-        "Kubernetes", "KubernetesIO",
-        "Membership",
-        "Naming", "Nodes", "Peer", "PeerIO", "Replication", "SetReconciliation", "Slices",
-        "Sockets",
-        "Tunnel", "TunnelIO", "Wire",
+        "Kubernetes", "KubernetesIO", "Membership", "Naming", "Nodes", "Peer", "PeerIO", "POSIX",
+        "Replication", "SetReconciliation", "Slices", "Sockets", "Tunnel", "TunnelIO", "Wire",
       ],
       [
         .product(name: "Logging", package: "swift-log"),
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
       ] + nio("NIOCore", "NIOPosix")),
-    adapter("Console", ["Base", "Host"], []),
+    adapter("Console", ["Base", "Host", "POSIX"], []),
     adapter(
       "Admin",
       [
-        "API", "Base", "CLinux", "Console", "Host", "Identity", "Kubernetes", "KubernetesIO",
-        "Migration", "Peer", "PeerIO", "Replication", "Slices", "Wire",
+        "API", "Base", "Console", "Host", "Identity", "Kubernetes", "KubernetesIO", "Migration",
+        "Peer", "PeerIO", "POSIX", "Replication", "Slices", "Wire",
       ],
       [.product(name: "AsyncHTTPClient", package: "async-http-client")]
         + nio("NIOCore", "NIOHTTP1", "NIOSSL")),
@@ -273,7 +273,7 @@ let package = Package(
       name: "Inspection",
       dependencies: [
         "Admin", "API", "Base", "Console", "Diagnosis", "DiagnosisIO", "Host", "Installer",
-        "InstallerIO", "Kubernetes", "KubernetesIO", "Slices",
+        "InstallerIO", "Kubernetes", "KubernetesIO", "POSIX", "Slices",
         .product(name: "HTTPTypes", package: "swift-http-types"),
         .product(name: "Hummingbird", package: "hummingbird"),
         .product(name: "Logging", package: "swift-log"),
@@ -284,10 +284,8 @@ let package = Package(
       name: "starling",
       dependencies: [
         "Admin", "API", "Base", "Console", "Daemon", "Inspection", "Feeds", "Host", "Identity",
-        "InstallerIO",
-        "PeerIO",
-        "Replication", "Slices",
-        "Sockets", "Tunnel", "TunnelIO", "Wire",
+        "InstallerIO", "PeerIO", "POSIX", "Replication", "Slices", "Sockets", "Tunnel", "TunnelIO",
+        "Wire",
         .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "Logging", package: "swift-log"),
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
@@ -296,13 +294,13 @@ let package = Package(
 
     // Nodes: an adapter layer of its own, since a plugin that runs for every Pod cannot carry the others.
     .target(
-      name: "NodeHost", dependencies: ["Base", "CNode", "Nodes"],
+      name: "NodeHost", dependencies: ["Base", "CNode", "Nodes", "POSIX"],
       swiftSettings: settings),
     .executableTarget(
-      name: "starling-node", dependencies: ["Base", "NodeHost", "Nodes", "Slices"],
+      name: "starling-node", dependencies: ["Base", "NodeHost", "Nodes", "POSIX", "Slices"],
       swiftSettings: settings, linkerSettings: nodeExecutable),
     .executableTarget(
-      name: "starling-cni", dependencies: ["Base", "NodeHost", "Nodes"],
+      name: "starling-cni", dependencies: ["Base", "NodeHost", "Nodes", "POSIX"],
       swiftSettings: settings, linkerSettings: nodeExecutable),
 
     .target(
@@ -357,7 +355,7 @@ let package = Package(
         "Admin", "API", "Base", "CLinux", "CNode", "Console", "Controller", "Feeds", "Host",
         "Identity", "Installer", "InstallerIO", "Kubernetes",
         "KubernetesIO", "Membership", "Naming", "NodeHost", "Nodes", "Peer", "PeerIO",
-        "Replication", "Slices", "Sockets", "Tunnel", "TunnelIO", "Wire",
+        "POSIX", "Replication", "Slices", "Sockets", "Tunnel", "TunnelIO", "Wire",
         .product(name: "AsyncHTTPClient", package: "async-http-client"),
         .product(name: "Crypto", package: "swift-crypto"),
         .product(name: "GRDB", package: "GRDB.swift"),

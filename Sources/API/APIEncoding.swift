@@ -1,5 +1,5 @@
 public import Base
-internal import Host
+internal import POSIX
 public import Replication
 
 // How the project's own values look in the API's JSON: digests, keys and signatures as lower-case

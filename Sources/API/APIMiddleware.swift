@@ -5,6 +5,7 @@ internal import Hummingbird
 internal import Identity
 package import Logging
 internal import NIOCore
+internal import POSIX
 internal import Sockets
 
 /// Turns every error into a problem document, counts and times every request.

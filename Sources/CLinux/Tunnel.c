@@ -346,18 +346,6 @@ int starling_enter_network_namespace(const char *path) {
   return result;
 }
 
-int64_t starling_monotonic(void) {
-  struct timespec time;
-  clock_gettime(CLOCK_MONOTONIC, &time);
-  return (int64_t)time.tv_sec * 1000000000 + time.tv_nsec;
-}
-
 void starling_name_thread(const char *name) {
   pthread_setname_np(pthread_self(), name);
-}
-
-uint64_t starling_wall_milliseconds(void) {
-  struct timespec time;
-  clock_gettime(CLOCK_REALTIME, &time);
-  return (uint64_t)time.tv_sec * 1000 + (uint64_t)time.tv_nsec / 1000000;
 }

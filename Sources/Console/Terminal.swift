@@ -1,6 +1,6 @@
 internal import Base
 internal import Glibc
-internal import Host
+internal import POSIX
 internal import Synchronization
 
 /// The properties of the terminal, if there is one.
@@ -40,7 +40,7 @@ public struct Terminal: Hashable, Sendable {
         sent += count
         continue
       }
-      let error = FileError.last
+      let error = SystemError.last
       switch error.code {
       case EINTR: continue
       case EAGAIN:
@@ -54,7 +54,7 @@ public struct Terminal: Hashable, Sendable {
     }
   }
 
-  private static let failure = Mutex<FileError?>(nil)
+  private static let failure = Mutex<SystemError?>(nil)
 
   /// The error that left standard output incomplete (a full disk); `nil` if the output is complete.
   public static var outputFailure: (any Error)? {

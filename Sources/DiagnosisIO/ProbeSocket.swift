@@ -1,7 +1,7 @@
 internal import Base
 internal import Glibc
-internal import Host
 internal import NIOCore
+internal import POSIX
 internal import Sockets
 
 /// Why a probe failed.

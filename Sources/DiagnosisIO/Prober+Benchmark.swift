@@ -1,6 +1,6 @@
 package import Base
 package import Diagnosis
-internal import Host
+internal import POSIX
 
 extension Prober {
   /// Measures round trips of one byte over TCP to an `EchoServer` for a second.

@@ -1,9 +1,9 @@
 package import Base
 package import Diagnosis
 internal import Foundation
-internal import Host
 internal import NIOCore
 internal import Naming
+internal import POSIX
 internal import Sockets
 
 /// Sends real packets from this process.

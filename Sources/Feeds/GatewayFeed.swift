@@ -1,10 +1,10 @@
 internal import Base
 internal import Foundation
-internal import Host
 internal import Kubernetes
 internal import KubernetesIO
 public import Logging
 internal import Nodes
+internal import POSIX
 public import ServiceLifecycle
 internal import TunnelIO
 
@@ -107,7 +107,7 @@ public struct GatewayFeed: Service, Sendable {
   /// gateway gets its plan only after that. A gateway that has a plan keeps its tunnels.
   private var leadsOn: Bool {
     if FileManager.default.fileExists(atPath: subject.plan) { return true }
-    guard let document = try? PrivateFile.read(subject.document, limit: NodeFeed.limit) else {
+    guard let document = try? Files.read(subject.document, limit: NodeFeed.limit) else {
       return false
     }
     return NodeStatus.read(forDocument: subject.document)?.document
@@ -126,7 +126,7 @@ public struct GatewayFeed: Service, Sendable {
     guard let plan = Base64.decode(text) else {
       throw NodeFeed.Problem(text: "the plan in \(subject.secret) is not base64")
     }
-    let old = (try? PrivateFile.read(subject.plan, limit: GatewayPlanFile.limit))?.bytes
+    let old = (try? Files.read(subject.plan, limit: GatewayPlanFile.limit))?.bytes
     guard plan != old else { return false }
     do {
       // What a gateway would refuse is not given to it.
@@ -134,8 +134,8 @@ public struct GatewayFeed: Service, Sendable {
     } catch {
       throw NodeFeed.Problem(text: "the plan in \(subject.secret): \(error)")
     }
-    do throws(FileError) {
-      try PrivateFile.write(plan, to: subject.plan)
+    do throws(SystemError) {
+      try Files.replace(subject.plan, with: plan)
     } catch {
       throw NodeFeed.Problem(text: "\(subject.plan): \(error.reason)")
     }

@@ -1,10 +1,10 @@
 internal import Base
 internal import Foundation
-internal import Host
 internal import Kubernetes
 internal import KubernetesIO
 internal import Logging
 internal import Nodes
+internal import POSIX
 internal import Tunnel
 internal import TunnelIO
 
@@ -78,7 +78,7 @@ actor GatewayReporter {
     let date = Self.date(plan)
     guard date != planDate else { return }
     planDate = date
-    guard let content = try? PrivateFile.read(plan, limit: GatewayPlanFile.limit),
+    guard let content = try? Files.read(plan, limit: GatewayPlanFile.limit),
       let file = try? GatewayPlanFile(json: content.bytes)
     else { return }
     subject = file
@@ -103,7 +103,7 @@ actor GatewayReporter {
     }
     guard date != statusDate else { return }
     statusDate = date
-    guard let content = try? PrivateFile.read(path, limit: GatewayStatusFile.limit),
+    guard let content = try? Files.read(path, limit: GatewayStatusFile.limit),
       let (status, failures) = try? GatewayStatusFile.read(content.bytes)
     else { return }
     let now = SystemClock.now.instant
@@ -127,7 +127,7 @@ actor GatewayReporter {
   /// Whether the agent beside the gateway has applied its document, if it has any.
   private func isCurrent(_ agent: NodeStatus) -> Bool {
     guard !agent.document.isEmpty,
-      let content = try? PrivateFile.read(document, limit: NodeFeed.limit)
+      let content = try? Files.read(document, limit: NodeFeed.limit)
     else { return true }
     return agent.document == NodeStatus.digest(ofDocument: content.bytes)
   }

@@ -1,10 +1,10 @@
 public import Base
 internal import Foundation
-internal import Host
 internal import Kubernetes
 internal import KubernetesIO
 public import Logging
 internal import Nodes
+internal import POSIX
 public import ServiceLifecycle
 internal import TunnelIO
 
@@ -94,7 +94,7 @@ public struct NodeFeed: Service, Sendable {
         NodeAcknowledger(node: name, document: path, transport: transport)
       } else { nil }
     let acknowledgements = Task { await acknowledger?.run() }
-    var written = (try? PrivateFile.read(path, limit: Self.limit))?.bytes
+    var written = (try? Files.read(path, limit: Self.limit))?.bytes
     var told: [UInt8]?
     var complaint = ""
     for await _ in changes.cancelOnGracefulShutdown() {
@@ -145,8 +145,8 @@ public struct NodeFeed: Service, Sendable {
   }
 
   private static func write(_ document: [UInt8], to path: String) throws(Problem) {
-    do throws(FileError) {
-      try PrivateFile.write(document, to: path)
+    do throws(SystemError) {
+      try Files.replace(path, with: document)
     } catch {
       throw Problem(text: "\(path): \(error.reason)")
     }
@@ -197,8 +197,8 @@ public struct NodeFeed: Service, Sendable {
     _ subject: Subject, from list: String, to path: String
   ) throws(Problem) -> Bool {
     let bytes: [UInt8]
-    do throws(FileError) {
-      bytes = try PrivateFile.read(list, limit: limit).bytes
+    do throws(SystemError) {
+      bytes = try Files.read(list, limit: limit).bytes
     } catch {
       throw Problem(text: "\(list): \(error.reason)")
     }

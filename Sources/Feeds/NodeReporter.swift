@@ -1,10 +1,10 @@
 internal import Base
 internal import Foundation
-internal import Host
 internal import Kubernetes
 internal import KubernetesIO
 internal import Logging
 internal import Nodes
+internal import POSIX
 
 /// Says in the status of a node's NodeNetwork how the node's agent fares, when that is another than it
 /// says already: all feeds of the cluster see every change of these objects.
@@ -80,7 +80,7 @@ extension NodeStatus {
     guard
       let date = (try? FileManager.default.attributesOfItem(atPath: path))?[.modificationDate]
         as? Date, abs(date.timeIntervalSinceNow) < Double(silenceSeconds),
-      let content = try? PrivateFile.read(path, limit: limit),
+      let content = try? Files.read(path, limit: limit),
       let json = try? JSON(parsing: content.bytes)
     else { return nil }
     return Self(json)

@@ -1,7 +1,7 @@
 public import Base
 internal import Crypto
 internal import FoundationEssentials
-internal import Host
+internal import POSIX
 internal import SwiftASN1
 internal import X509
 
@@ -140,9 +140,9 @@ extension ClusterCA {
     directory: String, cluster: String, clusterSet: Base.Digest
   ) throws(ClusterCAError) -> ClusterCA {
     let path = "\(directory)/ca.pem"
-    let content: PrivateFile.Content
-    do throws(FileError) {
-      content = try PrivateFile.read(path, limit: 16_384)
+    let content: Files.Content
+    do throws(SystemError) {
+      content = try Files.read(path, limit: 16_384)
     } catch {
       guard error.isMissing else {
         throw .unusable("\(path): cannot read the CA: \(error.reason)")
@@ -184,8 +184,8 @@ extension ClusterCA {
     } catch {
       throw .unusable("\(path): cannot encode the CA: \(error)")
     }
-    do throws(FileError) {
-      try PrivateFile.write(Array(text.utf8), to: path)
+    do throws(SystemError) {
+      try Files.replace(path, with: Array(text.utf8))
     } catch {
       throw .unusable("\(path): cannot write the CA: \(error.reason)")
     }

@@ -1,6 +1,6 @@
 public import Base
 internal import Glibc
-internal import Host
+internal import POSIX
 
 /// A private key on disk, as text that shows the public half:
 ///
@@ -34,9 +34,9 @@ public struct KeyFile: Sendable {
   package static let maximumBytes = 4_096
 
   public init(reading path: String) throws(KeyFileError) {
-    let content: PrivateFile.Content
-    do throws(FileError) {
-      content = try PrivateFile.read(path, limit: Self.maximumBytes)
+    let content: Files.Content
+    do throws(SystemError) {
+      content = try Files.read(path, limit: Self.maximumBytes)
     } catch {
       switch error.code {
       case ENOENT: throw .notFound(path)
@@ -89,8 +89,8 @@ public struct KeyFile: Sendable {
       lines += ["protection: none", "seed: \(key.seed.hex)"]
     }
     lines += [Self.end, ""]
-    do throws(FileError) {
-      try PrivateFile.write(Array(lines.joined(separator: "\n").utf8), to: path)
+    do throws(SystemError) {
+      try Files.replace(path, with: Array(lines.joined(separator: "\n").utf8))
     } catch {
       throw .unwritable(path, error.reason)
     }

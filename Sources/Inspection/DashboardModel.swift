@@ -4,7 +4,7 @@ internal import Base
 internal import Console
 internal import Diagnosis
 internal import Foundation
-internal import Host
+internal import POSIX
 
 /// The data of the dashboard. It polls the peer once for all viewers, and not at all without one.
 actor DashboardModel {

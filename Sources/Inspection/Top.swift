@@ -2,7 +2,7 @@ package import Admin
 internal import Base
 internal import Console
 internal import Diagnosis
-internal import Host
+internal import POSIX
 
 extension AdminSession {
   /// `starling top`.

@@ -1,9 +1,9 @@
 internal import Base
-internal import Host
 internal import Identity
 package import Kubernetes
 package import Logging
 internal import NIOCore
+internal import POSIX
 
 /// Runs one watch for each type and keeps what they say in one place.
 package actor ClusterWatch {

@@ -1,7 +1,7 @@
 internal import Base
-internal import Host
 internal import Kubernetes
 internal import NIOSSL
+internal import POSIX
 internal import Subprocess
 
 /// Keeps what authenticates both sides fresh: tokens, client certificates and the CA are read again

@@ -1,8 +1,8 @@
 internal import Base
-internal import Host
 internal import Identity
 package import Kubernetes
 package import Logging
+internal import POSIX
 
 /// Runs a `LeaseElector` against the API server.
 package actor LeaseRunner {

@@ -1,8 +1,8 @@
 internal import Base
-internal import Host
 internal import Identity
 package import Kubernetes
 package import Logging
+internal import POSIX
 
 /// Carries an `ActionQueue`'s requests out.
 package actor ObjectWriter {

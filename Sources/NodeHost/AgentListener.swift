@@ -1,6 +1,7 @@
 internal import Base
 internal import Glibc
 public import Nodes
+public import POSIX
 
 /// The agent's socket for the plugin, which only root may use.
 public struct AgentListener: ~Copyable {
@@ -13,7 +14,7 @@ public struct AgentListener: ~Copyable {
   }
 
   public static func listening(on path: String) throws(SystemError) -> AgentListener {
-    try Files.makeFolder(path.split(separator: "/").dropLast().reduce("") { "\($0)/\($1)" })
+    try Files.makeDirectory(Files.directory(of: path))
     try Files.remove(path)
     let number = UnixAddress.stream()
     guard number >= 0 else { throw SystemError(path) }

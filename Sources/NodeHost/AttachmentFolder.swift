@@ -1,5 +1,6 @@
 internal import Base
 public import Nodes
+public import POSIX
 
 /// The records of attachments: a file each, under the attachment's name.
 public struct AttachmentFolder: Sendable {
@@ -10,7 +11,7 @@ public struct AttachmentFolder: Sendable {
   private func file(_ id: AttachmentID) -> String { "\(path)/\(id)" }
 
   public func read(_ id: AttachmentID) -> Attachment? {
-    guard let bytes = try? Files.read(file(id), limit: 64 << 10),
+    guard let bytes = try? Files.read(file(id), limit: 64 << 10).bytes,
       let json = try? JSON(parsing: bytes),
       let attachment = Attachment(json), attachment.id == id
     else { return nil }
@@ -23,8 +24,8 @@ public struct AttachmentFolder: Sendable {
   }
 
   public func write(_ attachment: Attachment) throws(SystemError) {
-    try Files.makeFolder(path)
-    try Files.replace(file(attachment.id), with: attachment.json.bytes)
+    try Files.makeDirectory(path)
+    try Files.replace(file(attachment.id), with: attachment.json.bytes, isOnlyWriter: true)
   }
 
   public func remove(_ id: AttachmentID) throws(SystemError) {
@@ -32,5 +33,5 @@ public struct AttachmentFolder: Sendable {
     try Files.remove(file(id) + ".new")
   }
 
-  public func age(_ id: AttachmentID) -> Int? { Files.age(file(id)) }
+  public func age(_ id: AttachmentID) -> Int? { FileStamp(file(id)).map { max(0, Int($0.age)) } }
 }

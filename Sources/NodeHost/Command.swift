@@ -1,5 +1,6 @@
 internal import CNode
 internal import Glibc
+internal import POSIX
 
 /// Runs a program of the system and waits for it.
 public enum Command {

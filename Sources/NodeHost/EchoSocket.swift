@@ -1,6 +1,7 @@
 public import Base
 internal import CNode
 internal import Glibc
+public import POSIX
 
 /// Asks whether a gateway is there (ICMP echo), from inside the agent's namespace.
 public struct EchoSocket: ~Copyable {

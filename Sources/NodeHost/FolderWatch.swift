@@ -1,4 +1,5 @@
 internal import Glibc
+public import POSIX
 
 /// Tells when a file of a folder was written or put in place (inotify(7)). What it misses, a look at
 /// intervals still finds.

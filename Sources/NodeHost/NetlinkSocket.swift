@@ -1,6 +1,7 @@
 internal import CNode
 internal import Glibc
 public import Nodes
+public import POSIX
 
 /// Asks the kernel about the links of the namespace that it was opened in.
 public struct NetlinkSocket: ~Copyable {

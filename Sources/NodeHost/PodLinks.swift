@@ -1,6 +1,7 @@
 internal import Base
 internal import Glibc
 public import Nodes
+internal import POSIX
 
 /// Makes, compares and takes away the links of Pods: through netlink alone, since a node's system may
 /// have no `ip`.
@@ -77,7 +78,7 @@ public enum PodLinks {
       try NetworkNamespace.inside(try Descriptor(reading: agent)) { () throws(SystemError) in
         try drop(id)
       }
-    } catch let error as SystemError where error.number == EINVAL {
+    } catch let error as SystemError where error.code == EINVAL {
       // The file is not (or no longer) a namespace.
     }
   }

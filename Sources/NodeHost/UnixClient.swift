@@ -1,6 +1,7 @@
 internal import Base
 internal import Glibc
 public import Nodes
+internal import POSIX
 
 /// Addresses of Unix sockets.
 enum UnixAddress {

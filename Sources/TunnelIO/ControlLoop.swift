@@ -1,6 +1,6 @@
 internal import Base
 internal import Glibc
-internal import Host
+internal import POSIX
 internal import Synchronization
 internal import Tunnel
 

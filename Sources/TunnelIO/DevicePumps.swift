@@ -1,7 +1,7 @@
 internal import Base
 internal import CLinux
 internal import Glibc
-internal import Host
+internal import POSIX
 internal import Tunnel
 
 /// What one thread waits for: other descriptors, and the devices of the workers that it reads for.

@@ -1,6 +1,6 @@
 internal import Base
 internal import CLinux
-internal import Host
+internal import POSIX
 internal import Synchronization
 public import Tunnel
 

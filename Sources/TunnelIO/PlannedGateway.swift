@@ -1,6 +1,6 @@
 internal import Base
 internal import Foundation
-internal import Host
+internal import POSIX
 internal import Synchronization
 package import Tunnel
 
@@ -21,7 +21,7 @@ package final class PlannedGateway: GatewayRunner {
     var failures: [String: String] = [:]
     var problem: String?
     /// Of the status file.
-    var modified: Date?
+    var stamp: FileStamp?
     /// (slice, cluster) with a tunnel that answers.
     var reachable: Set<[String]> = []
     var errors: [[String]: String] = [:]
@@ -66,13 +66,13 @@ package final class PlannedGateway: GatewayRunner {
       guard state.withLock({ $0.written.last != digest }) else {
         return state.withLock { $0.failures }
       }
-      try PrivateFile.write(json, to: path)
+      try Files.replace(path, with: json)
       plan.services = []
       state.withLock {
         ($0.written, $0.plan) = ($0.written.suffix($0.plan == plan ? 64 : 0) + [digest], plan)
       }
     } catch {
-      let reason = (error as? FileError)?.reason ?? "\(error)"
+      let reason = (error as? SystemError)?.reason ?? "\(error)"
       let text = "cannot write the gateway's plan \(path): \(reason)"
       return Dictionary(
         plan.slices.map { ($0.slice, text) }, uniquingKeysWith: { first, _ in first })
@@ -81,7 +81,7 @@ package final class PlannedGateway: GatewayRunner {
   }
 
   private func inherited(lackingIn plan: GatewayPlan) -> GatewayPlan {
-    guard let content = try? PrivateFile.read(path, limit: GatewayPlanFile.limit),
+    guard let content = try? Files.read(path, limit: GatewayPlanFile.limit),
       let file = try? GatewayPlanFile(json: content.bytes),
       file.cluster == configuration.cluster, file.replica == configuration.replica
     else { return GatewayPlan() }
@@ -95,18 +95,15 @@ package final class PlannedGateway: GatewayRunner {
   /// Reads the status if there is a new one, and tells what changed.
   package func look() {
     let file = GatewayStatusFile.path(forPlan: path)
-    let modified = FileStamp(file).map { Date(timeIntervalSince1970: $0.modified) }
-    guard let modified, Date().timeIntervalSince(modified) < Self.silence else {
-      return lose()
-    }
-    guard state.withLock({ $0.modified != modified }) else { return }
-    state.withLock { $0.modified = modified }
+    guard let stamp = FileStamp(file), stamp.age < Self.silence else { return lose() }
+    guard state.withLock({ $0.stamp != stamp }) else { return }
+    state.withLock { $0.stamp = stamp }
     do {
-      let content = try PrivateFile.read(file, limit: GatewayStatusFile.limit)
+      let content = try Files.read(file, limit: GatewayStatusFile.limit)
       let (status, failures) = try GatewayStatusFile.read(content.bytes)
       take(status, failures)
     } catch {
-      let reason = (error as? FileError)?.reason ?? "\(error)"
+      let reason = (error as? SystemError)?.reason ?? "\(error)"
       state.withLock { $0.problem = "\(file): \(reason)" }
     }
   }

@@ -1,5 +1,5 @@
 internal import Base
-internal import Host
+internal import POSIX
 internal import Synchronization
 internal import Tunnel
 

@@ -1,7 +1,7 @@
 internal import Base
 internal import CLinux
 internal import Glibc
-internal import Host
+internal import POSIX
 internal import Tunnel
 
 /// What the sending plane's lock guards.

@@ -2,6 +2,7 @@ internal import Base
 import Glibc
 import NodeHost
 import Nodes
+internal import POSIX
 
 /// This machine, as the plugin needs it.
 struct PluginHost: CNIHost {
@@ -15,7 +16,7 @@ struct PluginHost: CNIHost {
     let path = "\(stateFolder)/\(PodNamespaces.fileName)"
     guard Files.exists(path) else { return nil }
     do {
-      let json = try JSON(parsing: try Files.read(path))
+      let json = try JSON(parsing: try Files.read(path).bytes)
       if let namespaces = PodNamespaces(json) { return namespaces }
       note("\(path) is not a file of the agent; no Pod gets a slice address")
     } catch {

@@ -2,6 +2,7 @@ internal import Base
 import Glibc
 import NodeHost
 import Nodes
+internal import POSIX
 
 /// The CNI plugin: environment and standard input in, JSON on standard output.
 @main enum StarlingCNI {

@@ -2,6 +2,7 @@ import Base
 import Glibc
 import NodeHost
 import Nodes
+internal import POSIX
 import Slices
 
 /// The agent of one node: one thread, level-triggered. Every change (the document, Pods, gateways
@@ -11,13 +12,13 @@ struct NodeAgent: ~Copyable {
   private let records: AttachmentFolder
   private var kernel: NodeKernel?
   private var document: NodeDocument?
-  private var documentStamp: [Int] = []
+  private var documentStamp: FileStamp?
   private var documentDigest = ""
   /// Of the document that is in force.
   private var digestInForce = ""
   /// Of the document's folder.
   private var watch: FolderWatch?
-  private var recordStamp: [Int] = []
+  private var recordStamp: FileStamp?
   private var probes = GatewayProbes()
   private var dead: [String: Set<IPAddress>] = [:]
   private var mtu: [String: Int] = [:]
@@ -72,7 +73,7 @@ struct NodeAgent: ~Copyable {
     guard isNew || ticks % Self.ticksPerCheck == 0 else { return }
     do {
       if isNew {
-        try Files.replace(path, with: status.json.bytes)
+        try replace(path, with: status.json.bytes)
       } else {
         try Files.touch(path)
       }
@@ -100,11 +101,11 @@ struct NodeAgent: ~Copyable {
   }
 
   private mutating func readDocument() {
-    let stamp = Files.stamp(options.document)
+    let stamp = FileStamp(options.document)
     guard stamp != documentStamp else { return }
     documentStamp = stamp
     do {
-      let bytes = try Files.read(options.document)
+      let bytes = try Files.read(options.document).bytes
       let next = try NodeDocument(try JSON(parsing: bytes))
       document = next
       documentDigest = NodeStatus.digest(ofDocument: bytes)
@@ -118,7 +119,7 @@ struct NodeAgent: ~Copyable {
   }
 
   private mutating func lookAtRecords() {
-    let stamp = Files.stamp(records.path)
+    let stamp = FileStamp(records.path)
     if stamp != recordStamp { isDirty = true }
     recordStamp = stamp
   }
@@ -181,11 +182,13 @@ struct NodeAgent: ~Copyable {
     return sockets
   }
 
-  private static var milliseconds: Int {
-    var time = timespec()
-    clock_gettime(CLOCK_MONOTONIC, &time)
-    return time.tv_sec * 1000 + time.tv_nsec / 1_000_000
+  private func replace(_ path: String, with bytes: [UInt8], mode: UInt32 = 0o600)
+    throws(SystemError)
+  {
+    try Files.replace(path, with: bytes, mode: mode, isOnlyWriter: true)
   }
+
+  private static var milliseconds: Int { Int(SystemClock.instant.nanoseconds / 1_000_000) }
 
   /// Decides, writes the decision down, and lets the Pod's packets pass, in that order.
   private mutating func answer(_ request: AgentRequest) -> AgentAnswer {
@@ -285,9 +288,9 @@ struct NodeAgent: ~Copyable {
     }
     let path = "\(options.stateFolder)/\(PodNamespaces.fileName)"
     let bytes = namespaces.json.bytes
-    if (try? Files.read(path)) == bytes { return }
-    try Files.makeFolder(options.stateFolder)
-    try Files.replace(path, with: bytes)
+    if (try? Files.read(path).bytes) == bytes { return }
+    try Files.makeDirectory(options.stateFolder)
+    try replace(path, with: bytes)
   }
 
   /// Runtimes before 1.1 call no GC. A record is there before its link, so a link without a record
@@ -316,13 +319,13 @@ struct NodeAgent: ~Copyable {
     }
     guard let first = names.first, first.hasSuffix(".conflist") else { return }
     let path = "\(options.cniFolder)/\(first)"
-    let original = try Files.read(path)
+    let original = try Files.read(path).bytes
     let list = try JSON(parsing: original)
     if let chained = PluginChain.adding(
       to: list, agentSocket: options.socket, stateFolder: options.stateFolder)
     {
-      try Files.replace(originalListPath, with: original)
-      try Files.replace(path, with: chained.bytes + [0x0a], mode: 0o644)
+      try replace(originalListPath, with: original)
+      try replace(path, with: chained.bytes + [0x0a], mode: 0o644)
       say("added \(PluginChain.plugin) to \(path)")
     }
   }
@@ -332,11 +335,11 @@ struct NodeAgent: ~Copyable {
     if !options.cniFolder.isEmpty {
       for name in try Files.names(in: options.cniFolder) where name.hasSuffix(".conflist") {
         let path = "\(options.cniFolder)/\(name)"
-        let list = try JSON(parsing: try Files.read(path))
+        let list = try JSON(parsing: try Files.read(path).bytes)
         if let without = PluginChain.removing(from: list) {
-          let original = (try? Files.read(originalListPath)) ?? []
+          let original = (try? Files.read(originalListPath).bytes) ?? []
           let isUnchanged = (try? JSON(parsing: original)) == without
-          try Files.replace(
+          try replace(
             path, with: isUnchanged ? original : without.bytes + [0x0a], mode: 0o644)
         }
       }

@@ -2,6 +2,7 @@ import Base
 import Glibc
 import NodeHost
 import Nodes
+internal import POSIX
 import Slices
 
 /// The kernel's side of one node: reads its state, and applies a plan.

@@ -1,5 +1,6 @@
 import Glibc
 import NodeHost
+internal import POSIX
 
 /// The node agent.
 @main enum StarlingNode {

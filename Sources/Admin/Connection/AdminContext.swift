@@ -1,6 +1,7 @@
 internal import Base
 public import Console
 internal import Host
+internal import POSIX
 internal import Slices
 
 /// The settings that `starling` remembers between commands: which peer to talk to, which key to sign with, and the
@@ -40,7 +41,7 @@ public struct AdminContext: Hashable, Sendable {
   /// An absent file is an empty context.
   public init(reading path: String) throws(AdminError) {
     self.init(path: path)
-    guard TextFile.exists(path) else { return }
+    guard Files.exists(path) else { return }
     try self.init(parsing: try TextFile.read(path), path: path)
   }
 
@@ -76,7 +77,7 @@ public struct AdminContext: Hashable, Sendable {
     }
   }
 
-  public var folder: String { TextFile.directory(of: path) }
+  public var folder: String { Files.directory(of: path) }
 
   private func absolute(_ file: String) -> String {
     file.hasPrefix("/") ? file : "\(folder)/\(file)"

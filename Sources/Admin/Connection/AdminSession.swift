@@ -2,6 +2,7 @@ public import API
 internal import Base
 public import Console
 public import Identity
+internal import POSIX
 public import Replication
 internal import Synchronization
 
@@ -127,7 +128,7 @@ public final class AdminSession: Sendable {
   /// daemon's socket is not there.
   public func reachablePeer() throws(AdminError) -> PeerAddress? {
     if let named = try namedPeer() { return named }
-    guard case .unix(let path) = PeerAddress.local, TextFile.exists(path) else { return nil }
+    guard case .unix(let path) = PeerAddress.local, Files.exists(path) else { return nil }
     return .local
   }
 

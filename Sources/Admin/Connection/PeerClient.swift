@@ -8,6 +8,7 @@ internal import Identity
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOSSL
+internal import POSIX
 public import Replication
 internal import Wire
 
@@ -141,7 +142,7 @@ public struct PeerClient: Sendable {
     _ method: HTTPMethod, _ target: String, body: [UInt8] = [], mediaType: String? = nil,
     timeout: Duration? = nil
   ) async throws -> HTTPClientResponse {
-    if case .unix(let path) = address, !TextFile.exists(path) {
+    if case .unix(let path) = address, !Files.exists(path) {
       throw AdminError(
         .unreachable, "no peer listens at \(address)",
         fix: "Check that starlingd runs with that socket, or name another peer with --peer.")
@@ -184,7 +185,7 @@ public struct PeerClient: Sendable {
     let reason: String
     switch error {
     case let error as HTTPClientError: reason = Self.words(error)
-    case let error as IOError: reason = FileError(code: error.errnoCode).reason
+    case let error as IOError: reason = SystemError(code: error.errnoCode).reason
     case is NIOSSLError:
       return AdminError(
         .unreachable, "cannot reach \(address): TLS failed (\(error))",

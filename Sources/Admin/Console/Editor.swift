@@ -1,8 +1,8 @@
 internal import Base
 internal import Console
 internal import Glibc
-internal import Host
 internal import Identity
+internal import POSIX
 
 /// `$VISUAL`, `$EDITOR` or vi on a text.
 enum Editor {
@@ -44,7 +44,7 @@ enum Editor {
     let failure = posix_spawn(&child, arguments[0], nil, nil, &argv, &env)
     guard failure == 0 else {
       throw AdminError(
-        .failed, "cannot start \(arguments[0]): \(FileError(code: failure).reason)")
+        .failed, "cannot start \(arguments[0]): \(SystemError(code: failure).reason)")
     }
     var status: Int32 = 0
     while waitpid(child, &status, 0) < 0 {

@@ -4,6 +4,7 @@ public import Console
 internal import Glibc
 internal import Host
 internal import Identity
+internal import POSIX
 internal import PeerIO
 internal import Replication
 internal import Wire
@@ -100,26 +101,21 @@ extension AdminSession {
     let temporary = "\(path).\(Sodium.randomBytes(6).hex).new"
     let file = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
     guard file >= 0 else {
-      throw AdminError(.failed, "\(path): cannot write the file: \(FileError.last.reason)")
+      throw AdminError(.failed, "\(path): cannot write the file: \(SystemError.last.reason)")
     }
     var total = 0
     do {
       defer { close(file) }
       try await client.backup { chunk in
-        var sent = 0
-        while sent < chunk.count {
-          let count = chunk.withUnsafeBytes { buffer in
-            Glibc.write(file, buffer.baseAddress.map { $0 + sent }, chunk.count - sent)
-          }
-          guard count > 0 else {
-            throw AdminError(.failed, "\(path): cannot write the file: \(FileError.last.reason)")
-          }
-          sent += count
+        do throws(SystemError) {
+          try Files.write(chunk, to: file, path)
+        } catch {
+          throw AdminError(.failed, "\(path): cannot write the file: \(error.reason)")
         }
         total += chunk.count
       }
       guard fsync(file) == 0, rename(temporary, path) == 0 else {
-        throw AdminError(.failed, "\(path): cannot write the file: \(FileError.last.reason)")
+        throw AdminError(.failed, "\(path): cannot write the file: \(SystemError.last.reason)")
       }
     } catch {
       unlink(temporary)

@@ -2,6 +2,7 @@ internal import API
 public import Base
 public import Console
 internal import Identity
+internal import POSIX
 internal import Replication
 
 /// The arguments of `starling init`.
@@ -72,7 +73,7 @@ extension AdminSession {
   public func makeClusterSet(_ request: ClusterSetRequest) throws(AdminError) -> ClusterSetReport {
     let folder = request.folder ?? context.folder
     let genesisFile = "\(folder)/genesis"
-    guard context.genesis == nil, !TextFile.exists(genesisFile) else {
+    guard context.genesis == nil, !Files.exists(genesisFile) else {
       throw AdminError(
         .failed,
         "\(context.genesis == nil ? genesisFile : context.path): a ClusterSet already exists",
@@ -117,7 +118,7 @@ extension AdminSession {
   }
 
   public func makeKey(at path: String, isEncrypted: Bool) throws(AdminError) -> KeyReport {
-    if TextFile.exists(path) {
+    if Files.exists(path) {
       throw AdminError(.failed, "\(path): the file exists already; it is not overwritten")
     }
     let passphrase = isEncrypted ? try self.passphrase.new(for: path) : nil

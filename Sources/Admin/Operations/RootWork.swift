@@ -2,6 +2,7 @@ public import API
 public import Base
 public import Console
 internal import Identity
+internal import POSIX
 internal import Replication
 internal import Wire
 
@@ -140,7 +141,7 @@ extension AdminSession {
   func existingOrNewKey(
     _ path: String, isEncrypted: Bool = true
   ) throws(AdminError) -> PublicKey {
-    TextFile.exists(path)
+    Files.exists(path)
       ? try showKey(path).key : try makeKey(at: path, isEncrypted: isEncrypted).key
   }
 
@@ -148,7 +149,7 @@ extension AdminSession {
     after present: RootVersion, _ request: RootRotationRequest
   ) throws(AdminError) -> (file: String, root: RootKeys) {
     let file = request.newKey ?? standardRootKey(present.number + 1)
-    guard present.nextRoot == nil || TextFile.exists(file) else {
+    guard present.nextRoot == nil || Files.exists(file) else {
       throw .usage(
         "\(file): next root key not found; nothing was signed",
         fix: "Bring the file from its offline storage and name it with --new-key.")
@@ -260,7 +261,7 @@ extension AdminSession {
   /// From now on the context signs with the new root key. One from a removable disk is copied.
   private func adopt(_ file: String, version: Int) throws(AdminError) -> String {
     let own = standardRootKey(version)
-    if !TextFile.exists(own) {
+    if !Files.exists(own) {
       try TextFile.makeDirectory(context.folder)
       try TextFile.write(
         try TextFile.readBytes(file, limit: KeyFile.maximumBytes, isSecret: true), to: own)

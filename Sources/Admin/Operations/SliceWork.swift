@@ -1,5 +1,6 @@
 internal import Base
 public import Console
+internal import POSIX
 internal import Replication
 public import Slices
 
@@ -134,12 +135,12 @@ extension AdminSession {
     do {
       let changed = try edit(manifest, original, in: path)
       if let changed { try await send(changed) }
-      TextFile.remove(path)
+      try? Files.remove(path)
       return changed != nil
     } catch {
       if (try? TextFile.read(path)) == original {
-        TextFile.remove(path)
-      } else if TextFile.exists(path) {
+        try? Files.remove(path)
+      } else if Files.exists(path) {
         note("your text is kept in \(path)")
       }
       throw error

@@ -1,5 +1,6 @@
 internal import Base
 internal import Console
+internal import POSIX
 
 /// By which context of the kubeconfig each cluster is reached. A file beside the admin's context, with a cluster and a
 /// context on each line.
@@ -13,7 +14,7 @@ struct KnownContexts: Sendable {
   }
 
   var entries: [(cluster: String, context: String)] {
-    guard TextFile.exists(path), let text = try? TextFile.read(path) else { return [] }
+    guard Files.exists(path), let text = try? TextFile.read(path) else { return [] }
     return text.split(separator: "\n").prefix(KnownPeers.limit).compactMap { line in
       let fields = line.split(separator: " ", maxSplits: 1)
       return fields.count == 2 ? (String(fields[0]), String(fields[1])) : nil

@@ -1,5 +1,6 @@
 internal import API
 public import Base
+internal import POSIX
 internal import Replication
 
 /// Admitted peers, as this machine last saw them: one of them sponsors a join token that is made while no
@@ -26,7 +27,7 @@ public struct KnownPeers: Sendable {
 
   /// The peers that were admitted first come first.
   public var entries: [Entry] {
-    guard TextFile.exists(path), let text = try? TextFile.read(path) else { return [] }
+    guard Files.exists(path), let text = try? TextFile.read(path) else { return [] }
     return text.split(separator: "\n").prefix(Self.limit).compactMap { line in
       let fields = line.split(separator: " ")
       guard fields.count == 2, let key = PublicKey(hex: String(fields[1])) else { return nil }

@@ -1,6 +1,7 @@
 internal import Base
 public import Console
 internal import Host
+internal import POSIX
 public import Slices
 
 /// Manifests from the files that `-f` names, every error with its file and line.
@@ -23,7 +24,7 @@ public struct ManifestFile: Sendable {
     guard !paths.isEmpty else { throw .usage("no manifest given", fix: "Use -f FILE.") }
     var out: [ManifestFile] = []
     let expanded = paths.flatMap { path in
-      let names = TextFile.names(in: path).filter { name in
+      let names = ((try? Files.names(in: path)) ?? []).filter { name in
         !name.hasPrefix(".") && [".yaml", ".yml", ".json"].contains(where: name.hasSuffix)
       }
       return names.isEmpty ? [path] : names.map { "\(path)/\($0)" }

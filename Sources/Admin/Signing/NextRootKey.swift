@@ -1,5 +1,6 @@
 internal import Base
 internal import Console
+internal import POSIX
 internal import Replication
 
 /// A key of the next root version. It is made with the present version and kept offline.
@@ -32,7 +33,7 @@ enum NextRootKey {
   /// Empty if the file does not exist.
   static func read(besides keyFile: String) throws(AdminError) -> [PublicKey] {
     let path = holdersFile(keyFile)
-    guard TextFile.exists(path) else { return [] }
+    guard Files.exists(path) else { return [] }
     var keys: [PublicKey] = []
     for line in try TextFile.read(path, limit: 65_536).split(whereSeparator: \.isNewline) {
       guard let key = PublicKey(hex: line.lowercased()) else {

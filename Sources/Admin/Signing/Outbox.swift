@@ -1,6 +1,7 @@
 public import Base
 public import Console
 internal import Identity
+internal import POSIX
 public import Replication
 internal import Wire
 
@@ -18,7 +19,7 @@ public struct Outbox: Sendable {
 
   /// Returns the changesets of one ClusterSet, oldest first.
   public func changesets(of clusterSet: Base.Digest) -> [Changeset] {
-    TextFile.names(in: folder).prefix(Self.limit).compactMap { name -> Changeset? in
+    ((try? Files.names(in: folder)) ?? []).prefix(Self.limit).compactMap { name -> Changeset? in
       guard name.hasSuffix(Self.suffix),
         let bytes = try? TextFile.readBytes("\(folder)/\(name)", limit: Changeset.maximumBytes),
         let changeset = try? ChangesetCodec.decode(bytes, crypto: .sodium),
@@ -35,7 +36,7 @@ public struct Outbox: Sendable {
   }
 
   public func remove(_ changeset: Changeset) {
-    TextFile.remove(path(changeset))
+    try? Files.remove(path(changeset))
   }
 
   private func path(_ changeset: Changeset) -> String {

@@ -111,8 +111,4 @@ int starling_poll(struct pollfd *waits, size_t count, int64_t nanoseconds);
 
 /// Moves the calling thread into the network namespace that the file names.
 int starling_enter_network_namespace(const char *path);
-/// Monotonic time in nanoseconds.
-int64_t starling_monotonic(void);
-/// Milliseconds since 1970.
-uint64_t starling_wall_milliseconds(void);
 void starling_name_thread(const char *name);

@@ -1,8 +1,8 @@
 internal import Base
 internal import Diagnosis
 internal import DiagnosisIO
-internal import Host
 internal import Kubernetes
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Slices

@@ -3,10 +3,10 @@ internal import Base
 internal import Diagnosis
 internal import DiagnosisIO
 internal import Foundation
-internal import Host
 internal import Kubernetes
 internal import Membership
 internal import Nodes
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication

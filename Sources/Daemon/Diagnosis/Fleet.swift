@@ -3,8 +3,8 @@ internal import Base
 internal import Diagnosis
 internal import DiagnosisIO
 internal import Foundation
-internal import Host
 internal import Membership
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication

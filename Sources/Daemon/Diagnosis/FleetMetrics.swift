@@ -2,6 +2,7 @@ internal import Base
 internal import Diagnosis
 internal import Host
 internal import Membership
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Slices

@@ -1,8 +1,8 @@
 internal import API
 internal import Base
-internal import Host
 internal import Identity
 internal import Membership
+internal import POSIX
 internal import Peer
 internal import Replication
 internal import Slices

@@ -1,5 +1,5 @@
 internal import Glibc
-internal import Host
+internal import POSIX
 
 /// Streams a finished backup. The file has no name any more: it is gone when it is closed.
 enum BackupReader {
@@ -8,7 +8,7 @@ enum BackupReader {
   /// Reads a chunk when one is asked for. The file is closed after the last one, or with the stream.
   static func chunks(
     of path: String
-  ) throws(FileError) -> AsyncThrowingStream<[UInt8], any Error> {
+  ) throws(SystemError) -> AsyncThrowingStream<[UInt8], any Error> {
     let file = try OpenFile(path)
     return AsyncThrowingStream(unfolding: { () async throws -> [UInt8]? in
       let bytes = try file.read(upTo: chunk)
@@ -20,17 +20,17 @@ enum BackupReader {
     private let descriptor: Int32
     private let path: String
 
-    init(_ path: String) throws(FileError) {
+    init(_ path: String) throws(SystemError) {
       self.path = path
       descriptor = open(path, O_RDONLY | O_CLOEXEC)
-      let error = FileError.reading(path)
+      let error = SystemError.reading(path)
       unlink(path)
       guard descriptor >= 0 else { throw error }
     }
 
     deinit { close(descriptor) }
 
-    func read(upTo count: Int) throws(FileError) -> [UInt8] {
+    func read(upTo count: Int) throws(SystemError) -> [UInt8] {
       var bytes = [UInt8](repeating: 0, count: count)
       while true {
         let got = Glibc.read(descriptor, &bytes, count)

@@ -1,8 +1,8 @@
 internal import Base
 internal import Foundation
-internal import Host
 internal import Identity
 internal import Membership
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication
@@ -50,9 +50,9 @@ struct IdentityBundle: Hashable, Sendable {
     var gatewayKeys: [String: [UInt8]] = [:]
 
     init(_ store: ChangesetStore) throws {
-      key = try PrivateFile.read("\(store.directory)/peer.key", limit: IdentityBundle.fileLimit)
+      key = try Files.read("\(store.directory)/peer.key", limit: IdentityBundle.fileLimit)
         .bytes
-      authority = try PrivateFile.read("\(store.directory)/ca.pem", limit: IdentityBundle.fileLimit)
+      authority = try Files.read("\(store.directory)/ca.pem", limit: IdentityBundle.fileLimit)
         .bytes
       for name in StoreMeta.secrets {
         gatewayKeys[name] = try SecretKey.read("\(store.directory)/\(name)")?.bytes

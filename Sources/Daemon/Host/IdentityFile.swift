@@ -1,8 +1,8 @@
 internal import Base
 internal import Foundation
-internal import Host
 internal import Identity
 internal import Logging
+internal import POSIX
 internal import Peer
 internal import PeerIO
 
@@ -23,10 +23,10 @@ enum IdentityFile {
   {
     let bundle: IdentityBundle
     do {
-      let content = try PrivateFile.read(path(store.directory), limit: IdentityBundle.limit)
+      let content = try Files.read(path(store.directory), limit: IdentityBundle.limit)
       bundle = try IdentityBundle(json: content.bytes)
     } catch {
-      if (error as? FileError)?.isMissing != true {
+      if (error as? SystemError)?.isMissing != true {
         logger.warning("identity file not usable", metadata: ["error": "\(error)"])
       }
       return
@@ -58,7 +58,7 @@ enum IdentityFile {
       logger.warning("peer key restored from file", metadata: ["error": "\(error)"])
     }
     if !isAuthority(
-      (try? PrivateFile.read(authority, limit: IdentityBundle.fileLimit))?.bytes ?? []),
+      (try? Files.read(authority, limit: IdentityBundle.fileLimit))?.bytes ?? []),
       isAuthority(bundle.authority)
     {
       try restore(bundle.authority, to: authority)
@@ -68,8 +68,8 @@ enum IdentityFile {
   }
 
   static func restore(_ bytes: [UInt8], to path: String) throws(StorageError) {
-    do throws(FileError) {
-      try PrivateFile.write(bytes, to: path)
+    do throws(SystemError) {
+      try Files.replace(path, with: bytes)
     } catch {
       throw StorageError(error, at: path)
     }
@@ -99,8 +99,8 @@ enum IdentityFile {
     do {
       let secrets = try IdentityBundle.Secrets(store)
       let json = try await engine.read { IdentityBundle(identity, $0, secrets, seeds: seeds).json }
-      let known = try? PrivateFile.read(path(store.directory), limit: IdentityBundle.limit).bytes
-      if json != known { try PrivateFile.write(json, to: path(store.directory)) }
+      let known = try? Files.read(path(store.directory), limit: IdentityBundle.limit).bytes
+      if json != known { try Files.replace(path(store.directory), with: json) }
     } catch {
       logger.warning("identity file not written", metadata: ["error": "\(error)"])
     }

@@ -1,8 +1,8 @@
 public import API
 internal import Base
-internal import Host
 internal import Membership
 internal import Naming
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication

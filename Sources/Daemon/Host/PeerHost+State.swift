@@ -1,8 +1,8 @@
 public import API
 public import Base
-internal import Host
 internal import Identity
 internal import Membership
+internal import POSIX
 internal import Peer
 internal import PeerIO
 public import Replication

@@ -3,6 +3,7 @@ public import Base
 internal import Host
 internal import Identity
 internal import Membership
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication

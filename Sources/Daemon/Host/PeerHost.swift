@@ -7,6 +7,7 @@ public import Identity
 public import Logging
 internal import Membership
 public import NIOCore
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication

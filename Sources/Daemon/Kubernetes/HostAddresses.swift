@@ -1,5 +1,5 @@
 internal import Base
-internal import Host
+internal import POSIX
 internal import Sockets
 internal import Synchronization
 

@@ -1,10 +1,10 @@
 internal import Base
 internal import Foundation
-internal import Host
 internal import Identity
 internal import Kubernetes
 internal import KubernetesIO
 public import Logging
+internal import POSIX
 internal import Peer
 internal import PeerIO
 

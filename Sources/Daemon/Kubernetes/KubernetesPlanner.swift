@@ -1,9 +1,9 @@
 internal import Base
 internal import Controller
-internal import Host
 internal import Identity
 internal import Kubernetes
 internal import Naming
+internal import POSIX
 internal import Peer
 internal import Replication
 internal import Slices

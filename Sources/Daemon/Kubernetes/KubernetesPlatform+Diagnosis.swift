@@ -1,9 +1,9 @@
 internal import Base
 internal import Diagnosis
 internal import DiagnosisIO
-internal import Host
 internal import Kubernetes
 internal import KubernetesIO
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication

@@ -1,7 +1,7 @@
 internal import Base
 internal import Controller
-internal import Host
 internal import Kubernetes
+internal import POSIX
 internal import PeerIO
 internal import Replication
 internal import Synchronization

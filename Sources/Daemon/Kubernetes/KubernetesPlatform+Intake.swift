@@ -1,6 +1,6 @@
 internal import Base
-internal import Host
 internal import Kubernetes
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Synchronization

@@ -9,6 +9,7 @@ internal import Membership
 internal import NIOCore
 internal import Naming
 internal import Nodes
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication

@@ -2,6 +2,7 @@ internal import API
 internal import Base
 internal import Foundation
 internal import Host
+internal import POSIX
 internal import PeerIO
 internal import Slices
 

@@ -1,9 +1,9 @@
 internal import Base
 internal import Controller
-internal import Host
 internal import Identity
 internal import Logging
 internal import NIOCore
+internal import POSIX
 internal import PeerIO
 internal import Replication
 internal import Slices

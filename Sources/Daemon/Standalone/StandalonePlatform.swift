@@ -8,6 +8,7 @@ internal import Host
 internal import Kubernetes
 internal import Logging
 internal import NIOCore
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication
@@ -377,7 +378,7 @@ final class StandalonePlatform: Platform {
   private var rulesPath: String? { configuration.gateway.planFiles.first.map { $0 + ".rules" } }
 
   private func savedRules() -> InheritedRules {
-    let content = rulesPath.flatMap { try? PrivateFile.read($0, limit: JSONLimits.page.bytes) }
+    let content = rulesPath.flatMap { try? Files.read($0, limit: JSONLimits.page.bytes) }
     return InheritedRules(saved: (try? JSON(parsing: content?.bytes ?? [], limits: .page)) ?? .null)
   }
 
@@ -385,7 +386,7 @@ final class StandalonePlatform: Platform {
     guard let rulesPath else { return }
     let loaded = state.withLock { Array($0.rules.inForce.values) }
     do {
-      try PrivateFile.write(InheritedRules.saved(loaded).bytes, to: rulesPath)
+      try Files.replace(rulesPath, with: InheritedRules.saved(loaded).bytes)
     } catch {
       logger.error("cannot save packet rules for a restart", metadata: ["error": "\(error.reason)"])
     }
@@ -402,7 +403,7 @@ final class StandalonePlatform: Platform {
     if areLost { rules.forget() }
     let known = rules.inForce
     do throws(CommandError) {
-      if !slices.isEmpty { try Sysctl.forward() }
+      if !slices.isEmpty { try Self.forward() }
       try await rules.load(slices) { action, script throws(CommandError) in
         let arguments = action == .check ? ["-c", "-f", "-"] : ["-f", "-"]
         try await CommandRunner.run("nft", arguments, input: script)
@@ -423,7 +424,7 @@ final class StandalonePlatform: Platform {
   private func checkRules() async {
     let expected = state.withLock { $0.isSettling ? nil : $0.listing }
     guard let expected else { return }
-    if state.withLock({ !$0.rules.inForce.isEmpty }) { try? Sysctl.forward() }
+    if state.withLock({ !$0.rules.inForce.isEmpty }) { try? Self.forward() }
     guard await listRules() != expected else { return }
     let areLost = state.withLock { state in
       // A plan that was settled in the meantime has changed them itself.
@@ -433,6 +434,16 @@ final class StandalonePlatform: Platform {
     guard areLost else { return }
     logger.warning("another program changed the packet rules; restoring them")
     wake()
+  }
+
+  /// Lets the host forward between workloads and the slices' devices.
+  private static func forward() throws(CommandError) {
+    do {
+      try NetworkSetting.write("ipv4/ip_forward", "1", isRequired: true)
+    } catch {
+      throw CommandError(command: error.action, reason: error.reason)
+    }
+    try? NetworkSetting.write("ipv6/conf/all/forwarding", "1")
   }
 
   /// Without counters and without the elements of sets.

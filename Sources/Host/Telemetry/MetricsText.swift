@@ -1,4 +1,5 @@
 package import Base
+internal import POSIX
 internal import Synchronization
 
 /// The metrics as text. Where anyone may ask for them, they are collected and written once a second at most.

@@ -1,5 +1,6 @@
 internal import Base
 public import Logging
+internal import POSIX
 
 #if canImport(Glibc)
   internal import Glibc

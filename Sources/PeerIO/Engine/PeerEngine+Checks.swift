@@ -1,8 +1,8 @@
 package import Base
 internal import Dispatch
-internal import Host
 internal import Identity
 internal import NIOCore
+internal import POSIX
 package import Peer
 package import Replication
 internal import Sockets

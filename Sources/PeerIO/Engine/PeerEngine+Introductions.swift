@@ -1,9 +1,9 @@
 internal import Base
-internal import Host
 internal import Identity
 internal import Logging
 internal import Membership
 internal import NIOCore
+internal import POSIX
 internal import Peer
 internal import Synchronization
 internal import Wire

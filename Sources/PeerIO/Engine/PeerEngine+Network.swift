@@ -1,9 +1,9 @@
 package import Base
-internal import Host
 internal import Identity
 internal import Logging
 internal import Membership
 internal import NIOCore
+internal import POSIX
 package import Peer
 internal import Replication
 internal import Sockets

@@ -1,8 +1,8 @@
 package import Base
-internal import Host
 internal import Identity
 internal import Membership
 internal import NIOCore
+internal import POSIX
 internal import Peer
 
 /// Questions between peers, for diagnosis. They change no state, and no peer forwards them.

@@ -1,8 +1,8 @@
 internal import Base
-internal import Host
 internal import Logging
 internal import Membership
 internal import NIOCore
+internal import POSIX
 internal import Peer
 internal import Sockets
 internal import Synchronization

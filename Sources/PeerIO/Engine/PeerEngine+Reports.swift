@@ -1,7 +1,7 @@
 internal import Base
-internal import Host
 internal import Logging
 internal import NIOCore
+internal import POSIX
 internal import Peer
 internal import Replication
 internal import Sockets

@@ -1,10 +1,10 @@
 package import Base
 internal import Dispatch
-internal import Host
 internal import Identity
 package import Logging
 package import Membership
 package import NIOCore
+internal import POSIX
 package import Peer
 package import Replication
 package import Slices

@@ -1,5 +1,5 @@
 internal import Foundation
-internal import Host
+internal import POSIX
 
 /// The files of a peer's data directory. They are for their owner alone, regardless of the mode of the
 /// directory is: systemd makes it readable for all, and a Kubernetes volume writable for its group.
@@ -37,13 +37,13 @@ package enum DataFiles {
   static func protect(_ directory: String) -> Exposure {
     let manager = FileManager.default
     var exposure = Exposure()
-    exposure.isDirectoryOpen = (PrivateFile.mode(directory) ?? 0) & 0o001 != 0
+    exposure.isDirectoryOpen = (FileStamp(directory)?.mode ?? 0) & 0o001 != 0
     for name in ((try? manager.contentsOfDirectory(atPath: directory)) ?? []).sorted()
     where prefixes.contains(where: { name.hasPrefix($0) }) {
       let path = "\(directory)/\(name)"
       if isTemporary(name) {
         try? manager.removeItem(atPath: path)
-      } else if let mode = try? PrivateFile.protect(path) {
+      } else if let mode = try? Files.protect(path) {
         exposure.files.append((name, mode))
       }
     }

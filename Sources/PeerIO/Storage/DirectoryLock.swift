@@ -1,6 +1,6 @@
 internal import Base
 internal import Glibc
-internal import Host
+internal import POSIX
 internal import Synchronization
 
 /// One daemon a data directory: an advisory lock that ends with the process, however it ends.
@@ -12,7 +12,7 @@ final class DirectoryLock: Sendable {
     let path = "\(directory)/lock"
     let file = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
     guard file >= 0 else {
-      throw .unusable(path: path, reason: FileError.last.reason)
+      throw .unusable(path: path, reason: SystemError.last.reason)
     }
     guard flock(file, LOCK_EX | LOCK_NB) == 0 else {
       let holder = Self.holder(file)

@@ -1,6 +1,6 @@
 internal import Base
-package import Host
 internal import Identity
+package import POSIX
 
 /// 32 random bytes in a private file.
 package enum SecretKey {
@@ -8,10 +8,10 @@ package enum SecretKey {
 
   /// Reads the key of a file, or makes one where the file is missing or holds something else.
   static func openOrCreate(_ path: String) throws(StorageError) -> [UInt8] {
-    do throws(FileError) {
+    do throws(SystemError) {
       guard let content = try read(path) else {
         let made = Sodium.randomBytes(bytes)
-        try PrivateFile.write(made, to: path)
+        try Files.replace(path, with: made)
         return made
       }
       if !content.isExposed { return content.bytes }
@@ -22,9 +22,9 @@ package enum SecretKey {
   }
 
   /// `nil`: the file is missing or holds something else.
-  package static func read(_ path: String) throws(FileError) -> PrivateFile.Content? {
-    do throws(FileError) {
-      let content = try PrivateFile.read(path, limit: bytes)
+  package static func read(_ path: String) throws(SystemError) -> Files.Content? {
+    do throws(SystemError) {
+      let content = try Files.read(path, limit: bytes)
       return content.bytes.count == bytes ? content : nil
     } catch {
       guard error.isMissing || error.isTooLong else { throw error }

@@ -1,8 +1,8 @@
 internal import Base
 internal import GRDB
 internal import Glibc
-internal import Host
 internal import Identity
+internal import POSIX
 
 // MARK: - Backup and restore
 
@@ -14,7 +14,7 @@ extension ChangesetStore {
     do {
       try makeCopy(at: temporary)
       guard rename(temporary, target) == 0 else {
-        throw StorageError.unusable(path: target, reason: FileError.last.reason)
+        throw StorageError.unusable(path: target, reason: SystemError.last.reason)
       }
     } catch {
       for suffix in ["", "-journal", "-wal"] { unlink(temporary + suffix) }
@@ -26,7 +26,7 @@ extension ChangesetStore {
     // SQLite would make it with the umask's mode.
     let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
     guard file >= 0 else {
-      throw StorageError.unusable(path: path, reason: FileError.last.reason)
+      throw StorageError.unusable(path: path, reason: SystemError.last.reason)
     }
     defer { Glibc.close(file) }
     let copy = try DatabaseQueue(path: path)
@@ -40,7 +40,7 @@ extension ChangesetStore {
     try Self.checkIntegrity(copy, path: path)
     try copy.close()
     guard fsync(file) == 0 else {
-      throw StorageError.unusable(path: path, reason: FileError.last.reason)
+      throw StorageError.unusable(path: path, reason: SystemError.last.reason)
     }
   }
 
@@ -50,13 +50,13 @@ extension ChangesetStore {
     from backup: String, to directory: String, wallMilliseconds: UInt64
   ) throws(StorageError) {
     if mkdir(directory, 0o700) != 0, errno != EEXIST {
-      throw .unusable(path: directory, reason: FileError.last.reason)
+      throw .unusable(path: directory, reason: SystemError.last.reason)
     }
     let lock = try DirectoryLock(directory: directory)
     defer { withExtendedLifetime(lock) {} }
     let path = "\(directory)/\(StoreSchema.fileName)"
     guard access(backup, R_OK) == 0 else {
-      throw .unusable(path: backup, reason: FileError.last.reason)
+      throw .unusable(path: backup, reason: SystemError.last.reason)
     }
     let fresh = "\(path).restored"
     do {

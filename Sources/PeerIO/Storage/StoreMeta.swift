@@ -1,6 +1,6 @@
 internal import Foundation
 package import GRDB
-internal import Host
+internal import POSIX
 
 // MARK: - Named values
 
@@ -94,7 +94,7 @@ package enum StoreMeta {
       let path = "\(directory)/\(name)"
       if !isPublic, (try? SecretKey.read(path)) == nil {
         // On a full disk it stays where it is.
-        guard (try? PrivateFile.write(key, to: path)) != nil else { return isDropped }
+        guard (try? Files.replace(path, with: key)) != nil else { return isDropped }
       }
       try database.execute(sql: "PRAGMA secure_delete = ON")
       try set(name, nil, database)

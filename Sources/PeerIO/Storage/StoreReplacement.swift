@@ -1,6 +1,6 @@
 internal import Base
 internal import Glibc
-internal import Host
+internal import POSIX
 
 /// Puts a new file in the place of the store. A start finishes what was interrupted, so that there is
 /// always the old store or the new one, and never a write-ahead log of the one beside the other.
@@ -14,11 +14,11 @@ enum StoreReplacement {
   /// Does the rest of a replacement, where one was begun.
   static func finish(_ path: String) throws(StorageError) {
     guard access(next(path), F_OK) == 0 else { return }
-    do throws(FileError) {
-      try PrivateFile.syncDirectory(of: path)
+    do throws(SystemError) {
+      try Files.syncDirectory(of: path)
       for suffix in ["-wal", "-shm", "-journal"] { unlink(path + suffix) }
-      guard rename(next(path), path) == 0 else { throw FileError.last }
-      try PrivateFile.syncDirectory(of: path)
+      guard rename(next(path), path) == 0 else { throw SystemError.last }
+      try Files.syncDirectory(of: path)
     } catch {
       throw .unusable(path: path, reason: error.reason)
     }
@@ -39,6 +39,6 @@ enum StoreReplacement {
   private static func next(_ path: String) -> String { "\(path).next" }
 
   private static func failure(_ path: String) -> StorageError {
-    .unusable(path: path, reason: FileError.last.reason)
+    .unusable(path: path, reason: SystemError.last.reason)
   }
 }

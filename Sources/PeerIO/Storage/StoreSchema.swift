@@ -1,6 +1,6 @@
 internal import GRDB
 internal import Glibc
-internal import Host
+internal import POSIX
 
 /// The SQLite file: settings and tables.
 enum StoreSchema {
@@ -73,7 +73,7 @@ enum StoreSchema {
   private static func makePrivate(_ path: String) throws(StorageError) {
     let file = Glibc.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
     guard file >= 0 else {
-      let error = FileError.last
+      let error = SystemError.last
       throw error.isDiskFull ? .diskFull : .unusable(path: path, reason: error.reason)
     }
     close(file)

@@ -1,5 +1,5 @@
 public import Base
-package import Host
+package import POSIX
 
 /// A changeset as it lies in the store: bytes that `ChangesetCodec` reads.
 public struct StoredChangeset: Hashable, Sendable {
@@ -104,7 +104,7 @@ public enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   case failed(String)
 
   /// Of a file in the data directory.
-  package init(_ error: FileError, at path: String) {
+  package init(_ error: SystemError, at path: String) {
     self = error.isDiskFull ? .diskFull : .unusable(path: path, reason: error.reason)
   }
 

@@ -2,7 +2,7 @@ internal import Base
 internal import CLinux
 internal import COpenSSL
 internal import Glibc
-internal import Host
+internal import POSIX
 internal import Sockets
 internal import Tunnel
 

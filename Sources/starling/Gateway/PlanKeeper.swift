@@ -1,6 +1,6 @@
 import Base
 import Foundation
-import Host
+internal import POSIX
 import Tunnel
 import TunnelIO
 

@@ -3,6 +3,7 @@ import Base
 import Console
 import Foundation
 import Host
+internal import POSIX
 import TunnelIO
 
 /// The gateway tunnel as a process of its own: the same gateway that runs inside `starlingd`, with

@@ -1,4 +1,5 @@
 import Glibc
+import POSIX
 import Testing
 
 @testable import Admin
@@ -36,8 +37,8 @@ import Testing
 
   @Test func anErrorSaysWhatFailed() {
     let path = directory.file("no/file")
-    let error = #expect(throws: FileError.self) { try PrivateFile.write([1], to: path) }
+    let error = #expect(throws: SystemError.self) { try Files.replace(path, with: [1]) }
     #expect(error?.description == "cannot write \(path): No such file or directory")
-    #expect(StorageError(FileError(code: ENOSPC), at: path) == .diskFull)
+    #expect(StorageError(SystemError(code: ENOSPC), at: path) == .diskFull)
   }
 }

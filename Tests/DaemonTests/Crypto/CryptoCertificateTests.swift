@@ -1,5 +1,6 @@
 import Base
 import Glibc
+import POSIX
 import Testing
 
 @testable import Daemon
@@ -117,14 +118,14 @@ struct CertificateTests {
       directory: directory.path, cluster: "a", clusterSet: testClusterSet)
     #expect(first.certificate == second.certificate)
     let path = directory.file("ca.pem")
-    #expect(try PrivateFile.read(path, limit: 9_999).mode == 0o600)
+    #expect(try Files.read(path, limit: 9_999).mode == 0o600)
     chmod(path, 0o644)
     #expect(throws: ClusterCAError.self) {
       try ClusterCA.openOrCreate(
         directory: directory.path, cluster: "a", clusterSet: testClusterSet)
     }
     chmod(path, 0o600)
-    try PrivateFile.write(Array("nonsense".utf8), to: path)
+    try Files.replace(path, with: Array("nonsense".utf8))
     #expect(throws: ClusterCAError.self) {
       try ClusterCA.openOrCreate(
         directory: directory.path, cluster: "a", clusterSet: testClusterSet)

@@ -1,5 +1,6 @@
 import Base
 import Glibc
+import POSIX
 import Testing
 
 @testable import Daemon
@@ -29,10 +30,10 @@ struct KeyFileTests {
     #expect(error { _ = try file.unlock(passphrase: "battery") } == .wrongPassphrase(path))
     #expect(error { _ = try file.unlock() } == .passphraseNeeded(path))
     let text = try #require(
-      String(validating: PrivateFile.read(path, limit: 4_096).bytes, as: UTF8.self))
+      String(validating: Files.read(path, limit: 4_096).bytes, as: UTF8.self))
     #expect(!text.contains(key.seed.hex))
     #expect(text.contains(key.publicKey.hex))
-    #expect(try PrivateFile.read(path, limit: 4_096).mode == 0o600)
+    #expect(try Files.read(path, limit: 4_096).mode == 0o600)
   }
 
   @Test("the strength that users get is in the file")
@@ -41,7 +42,7 @@ struct KeyFileTests {
     let key = SigningKey()
     try KeyFile.write(key, to: path, passphrase: "p")
     #expect(try KeyFile(reading: path).unlock(passphrase: "p").seed == key.seed)
-    let text = String(decoding: try PrivateFile.read(path, limit: 4_096).bytes, as: UTF8.self)
+    let text = String(decoding: try Files.read(path, limit: 4_096).bytes, as: UTF8.self)
     #expect(text.contains("passes: 3\nmemory-kib: 65536\n"))
   }
 
@@ -91,7 +92,7 @@ struct KeyFileTests {
     let key = SigningKey()
     let path = directory.file("k")
     try KeyFile.write(key, to: path, passphrase: "p", strength: .weakest)
-    let good = String(decoding: try PrivateFile.read(path, limit: 4_096).bytes, as: UTF8.self)
+    let good = String(decoding: try Files.read(path, limit: 4_096).bytes, as: UTF8.self)
     func parse(_ text: String) -> KeyFileError? {
       error { _ = try KeyFile(parsing: Array(text.utf8), path: "f").unlock(passphrase: "p") }
     }

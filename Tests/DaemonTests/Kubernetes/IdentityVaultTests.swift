@@ -3,6 +3,7 @@ import Foundation
 import Kubernetes
 import Logging
 import NIOPosix
+import POSIX
 import Peer
 import Replication
 import Slices

@@ -2,6 +2,7 @@ import Base
 import Controller
 import Foundation
 import Kubernetes
+import POSIX
 import Replication
 import Slices
 import Testing

@@ -4,6 +4,7 @@ import Glibc
 import Logging
 import Membership
 import NIOPosix
+import POSIX
 import Peer
 import Replication
 import Slices
@@ -71,8 +72,8 @@ struct IdentityFileTests {
   func comesBack() async throws {
     let clusterSet = try await join()
     let names = ["peer.key", "ca.pem", "gateway-key"]
-    let before = try names.map { try PrivateFile.read(directory.file($0), limit: 9_999).bytes }
-    #expect(try PrivateFile.read(directory.file("identity.json"), limit: 99_999).mode == 0o600)
+    let before = try names.map { try Files.read(directory.file($0), limit: 9_999).bytes }
+    #expect(try Files.read(directory.file("identity.json"), limit: 99_999).mode == 0o600)
     for lost in [["state.db"], ["peer.key", "ca.pem"], ["state.db", "state.db-wal"] + names] {
       for name in lost { unlink(directory.file(name)) }
       try await run { host in
@@ -83,7 +84,7 @@ struct IdentityFileTests {
         // It does not know its earlier writes.
         if lost.contains("state.db") { #expect(try host.store.restoredMilliseconds() != nil) }
       }
-      let after = try names.map { try PrivateFile.read(directory.file($0), limit: 9_999).bytes }
+      let after = try names.map { try Files.read(directory.file($0), limit: 9_999).bytes }
       #expect(after == before)
     }
   }
@@ -91,12 +92,12 @@ struct IdentityFileTests {
   @Test("a damaged identity file stops nothing, and that of another key is not taken")
   func notTaken() async throws {
     _ = try await join()
-    let good = try PrivateFile.read(directory.file("identity.json"), limit: 99_999).bytes
-    try PrivateFile.write(Array(good.dropLast(40)), to: directory.file("identity.json"))
+    let good = try Files.read(directory.file("identity.json"), limit: 99_999).bytes
+    try Files.replace(directory.file("identity.json"), with: Array(good.dropLast(40)))
     try await run { host in
       #expect(await eventually { host.currentPhase.0 == .joined })
     }
-    #expect(try PrivateFile.read(directory.file("identity.json"), limit: 99_999).bytes == good)
+    #expect(try Files.read(directory.file("identity.json"), limit: 99_999).bytes == good)
 
     unlink(directory.file("state.db"))
     unlink(directory.file("peer.key"))

@@ -2,6 +2,7 @@ import Base
 import Logging
 import NIOCore
 import NIOPosix
+import POSIX
 import Peer
 import Replication
 import Synchronization

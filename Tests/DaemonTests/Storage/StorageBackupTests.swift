@@ -1,6 +1,7 @@
 import Base
 import GRDB
 import Glibc
+import POSIX
 import Testing
 
 @testable import Daemon
@@ -20,7 +21,7 @@ struct StorageBackupTests {
     let epoch = try store.nextBootEpoch(wallMilliseconds: 7_000_000)
     let file = other.file("backup.db")
     try store.backup(to: file)
-    #expect(try PrivateFile.read(file, limit: 10 << 20).mode == 0o600)
+    #expect(try Files.read(file, limit: 10 << 20).mode == 0o600)
     try await store.append([row(999)])
     let later = try store.nextBootEpoch(wallMilliseconds: 8_000_000)
     #expect(throws: StorageError.self) {
@@ -65,7 +66,7 @@ struct StorageBackupTests {
     let noise = [UInt8](repeating: 0x5a, count: 8_192)
     #expect(pwrite(descriptor, noise, noise.count, 4_096 * 10) == noise.count)
     close(descriptor)
-    try PrivateFile.write(Array("hello, I am no database at all".utf8), to: other.file("text"))
+    try Files.replace(other.file("text"), with: Array("hello, I am no database at all".utf8))
     for path in [file, other.file("text"), other.file("missing")] {
       #expect(throws: StorageError.self) {
         try ChangesetStore.restore(from: path, to: directory.path, wallMilliseconds: 1)
@@ -138,7 +139,7 @@ struct StorageBackupTests {
   func streamed() async throws {
     let path = other.file("copy")
     let bytes = (0..<2 * BackupReader.chunk + 10).map { UInt8(truncatingIfNeeded: $0 / 7) }
-    try PrivateFile.write(bytes, to: path)
+    try Files.replace(path, with: bytes)
     var read: [UInt8] = []
     for try await chunk in try BackupReader.chunks(of: path) {
       #expect(chunk.count <= BackupReader.chunk && isOpen(path))
@@ -147,7 +148,7 @@ struct StorageBackupTests {
     #expect(read == bytes && other.names.isEmpty)
     #expect(await eventually { !isOpen(path) })
 
-    try PrivateFile.write(bytes, to: path)
+    try Files.replace(path, with: bytes)
     for try await _ in try BackupReader.chunks(of: path) { break }
     #expect(other.names.isEmpty)
     #expect(await eventually { !isOpen(path) })

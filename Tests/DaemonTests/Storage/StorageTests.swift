@@ -1,6 +1,7 @@
 import Base
 import GRDB
 import Glibc
+import POSIX
 import Testing
 
 @testable import Daemon
@@ -57,7 +58,7 @@ struct StorageTests {
     #expect(sizes == [256, 256, 256, 231])
     #expect(report.loaded == 999)
     #expect(report.unverified.isEmpty && report.unreadable == 0)
-    #expect(try PrivateFile.read(directory.file("store.key"), limit: 64).mode == 0o600)
+    #expect(try Files.read(directory.file("store.key"), limit: 64).mode == 0o600)
   }
 
   @Test("many callers share transactions, and each gets its result")

@@ -1,6 +1,7 @@
 import Base
 import Foundation
 import Glibc
+import POSIX
 import Testing
 
 @testable import Host
@@ -199,7 +200,7 @@ struct StoreSalvageTests {
     let store = try ChangesetStore(directory: directory.path)
     try await store.append([row(5_000)])
     for name in directory.names where name != "my.new" {
-      #expect(try PrivateFile.read(directory.file(name), limit: 1 << 22).mode == 0o600, "\(name)")
+      #expect(try Files.read(directory.file(name), limit: 1 << 22).mode == 0o600, "\(name)")
     }
     #expect(directory.names.contains("my.new"))
     #expect(!directory.names.contains("ca.pem.0123456789ab.new"))

@@ -1,5 +1,5 @@
-internal import CLinux
 internal import Glibc
+internal import POSIX
 
 /// Reads parts of a file that may be damaged: what the disk does not give back counts as missing.
 ///
@@ -12,13 +12,12 @@ final class DatabaseFile {
   init?(_ path: String) {
     let file = open(path, O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return nil }
-    var (mode, size, isRegular): (UInt32, Int64, Int32) = (0, 0, 0)
-    guard starling_file_status(file, &mode, &size, &isRegular) == 0, isRegular != 0 else {
+    guard let stamp = FileStamp(open: file), stamp.isRegular else {
       close(file)
       return nil
     }
     self.file = file
-    self.size = Int(size)
+    size = stamp.size
   }
 
   deinit {

@@ -2,7 +2,7 @@ internal import Base
 internal import Foundation
 internal import GRDB
 internal import Glibc
-internal import Host
+internal import POSIX
 
 /// Makes a new store of what can be read in a damaged one.
 struct StoreSalvage {

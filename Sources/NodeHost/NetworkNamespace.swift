@@ -1,20 +1,6 @@
 internal import CNode
 internal import Glibc
-
-/// An open file that closes with its owner.
-public struct Descriptor: ~Copyable {
-  public let number: Int32
-
-  public init(_ number: Int32) { self.number = number }
-
-  public init(reading path: String) throws(SystemError) {
-    let file = open(path, O_RDONLY | O_CLOEXEC)
-    guard file >= 0 else { throw SystemError(path) }
-    number = file
-  }
-
-  deinit { close(number) }
-}
+public import POSIX
 
 public enum NetworkNamespace {
   /// Runs in another network namespace and comes back. For programs with one thread.
@@ -33,8 +19,7 @@ public enum NetworkNamespace {
 
   /// Makes a namespace under its path where there is none.
   public static func keep(_ path: String) throws(SystemError) {
-    let folder = path.split(separator: "/").dropLast().reduce("") { "\($0)/\($1)" }
-    try Files.makeFolder(folder)
+    try Files.makeDirectory(Files.directory(of: path))
     let result = starling_node_keep_namespace(path)
     guard result == 0 else { throw SystemError(path, -result) }
   }

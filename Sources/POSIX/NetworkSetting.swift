@@ -8,17 +8,24 @@ public enum NetworkSetting {
   ///
   /// - Returns: `nil`: the kernel has no such setting.
   public static func read(_ name: String) -> String? {
-    guard let bytes = try? Files.read(path(name), limit: 4096) else { return nil }
+    guard let bytes = try? Files.read(path(name), limit: 4096).bytes else { return nil }
     return String(decoding: bytes.prefix { $0 > 0x20 }, as: UTF8.self)
   }
 
-  /// Skips settings that this kernel lacks or that are read-only.
-  public static func write(_ name: String, _ value: String) throws(SystemError) {
-    guard let old = read(name), old != value else { return }
+  /// Changes a setting, unless it has the value already: a container may have it read-only.
+  ///
+  /// - Parameter isRequired: if `false`, a setting that this kernel lacks or that is read-only is skipped.
+  public static func write(
+    _ name: String, _ value: String, isRequired: Bool = false
+  ) throws(SystemError) {
+    guard read(name) != value else { return }
     let file = open(path(name), O_WRONLY | O_CLOEXEC)
-    guard file >= 0 else { return }
+    guard file >= 0 else {
+      if isRequired { throw .writing(path(name)) }
+      return
+    }
     defer { close(file) }
-    try Files.write(Array(value.utf8), to: file, name)
+    try Files.write(Array(value.utf8), to: file, path(name))
   }
 
   /// Lets IPv6 addresses be used on a link of ours at once, and prevents other sources of
