@@ -1,5 +1,6 @@
 internal import Base
 package import Kubernetes
+package import Tunnel
 package import TunnelIO
 
 extension TunnelReport {
@@ -33,21 +34,24 @@ extension TunnelReport {
     func time(_ figure: Figure, _ unit: Int64) -> Duration? {
       figures[figure].map { .nanoseconds(min($0, 1 << 50) * unit) }
     }
-    return TunnelStatus(
-      slice: slice, cluster: remote, replica: replica, state: state,
-      endpoint: texts[.endpoint].flatMap { IPEndpoint($0) }, relay: texts[.relay],
-      observed: texts[.observed].flatMap { IPEndpoint($0) }, isTranslated: isTranslated,
-      cipher: texts[.cipher], epoch: figures[.epoch].map { UInt64(clamping: $0) },
-      keyAge: figures[.keyAgeSeconds].map { .seconds(min($0, 1 << 32)) },
-      roundTripTime: time(.roundTripMicroseconds, 1000), jitter: time(.jitterMicroseconds, 1000),
-      loss: figures[.lossPermille].map { Double(min($0, 1000)) / 1000 },
-      pathSize: figures[.pathSize].map { Int(clamping: $0) }, sentPackets: count(.sentPackets),
-      sentBytes: count(.sentBytes), receivedPackets: count(.receivedPackets),
-      receivedBytes: count(.receivedBytes), classes: [], drops: [],
-      localCertificateExpiry: figures[.localCertificateExpiry],
-      remoteCertificateExpiry: figures[.remoteCertificateExpiry],
-      handshakes: count(.handshakes), failedHandshakes: count(.failedHandshakes),
-      rekeys: count(.rekeys), lastError: texts[.lastError])
+    var out = TunnelStatus(LinkID(slice: slice, cluster: remote, replica: replica), state: state)
+    out.endpoint = texts[.endpoint].flatMap { IPEndpoint($0) }
+    out.observed = texts[.observed].flatMap { IPEndpoint($0) }
+    (out.relay, out.cipher, out.lastError) = (texts[.relay], texts[.cipher], texts[.lastError])
+    out.isTranslated = isTranslated
+    out.epoch = figures[.epoch].map { UInt64(clamping: $0) }
+    out.keyAge = figures[.keyAgeSeconds].map { .seconds(min($0, 1 << 32)) }
+    out.roundTripTime = time(.roundTripMicroseconds, 1000)
+    out.jitter = time(.jitterMicroseconds, 1000)
+    out.loss = figures[.lossPermille].map { Double(min($0, 1000)) / 1000 }
+    out.pathSize = figures[.pathSize].map { Int(clamping: $0) }
+    (out.sentPackets, out.sentBytes) = (count(.sentPackets), count(.sentBytes))
+    (out.receivedPackets, out.receivedBytes) = (count(.receivedPackets), count(.receivedBytes))
+    out.localCertificateExpiry = figures[.localCertificateExpiry]
+    out.remoteCertificateExpiry = figures[.remoteCertificateExpiry]
+    (out.handshakes, out.failedHandshakes) = (count(.handshakes), count(.failedHandshakes))
+    out.rekeys = count(.rekeys)
+    return out
   }
 }
 

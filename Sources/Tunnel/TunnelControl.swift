@@ -326,14 +326,14 @@ public struct TunnelControl: Sendable {
     mtus = now
   }
 
-  /// Every link, in the order of their ids.
-  public func status(_ now: Instant) -> [LinkStatus] {
+  /// Returns every tunnel in the order of the ids, with its link's number in the tables, which count its packets.
+  public func status(_ now: Instant) -> [(link: Int, status: TunnelStatus)] {
     numbers.sorted { $0.key < $1.key }.compactMap { _, number in
-      links[number].map { status($0, number, now) }
+      links[number].map { (number, status($0, now)) }
     }
   }
 
-  private func status(_ link: Link, _ number: Int, _ now: Instant) -> LinkStatus {
+  private func status(_ link: Link, _ now: Instant) -> TunnelStatus {
     let session = session(link.active)
     let connecting = link.initiating != nil || link.responding?.phase == .flights
     var error = link.lastError
@@ -345,20 +345,23 @@ public struct TunnelControl: Sendable {
       let whom = places.isEmpty ? "relays" : places
       error = "no answer from \(whom) in \(seconds) s (\(attempt.hellos) tries)"
     }
-    let endpoint = (session?.target ?? link.initiating?.target)?.endpoint
-    return LinkStatus(
-      id: link.config.id, link: number,
-      state: session.map {
-        $0.liveness.alive ? .established : $0.liveness.dead ? .unreachable : .connecting
-      }
-        ?? (connecting ? .connecting : .waiting),
-      endpoint: endpoint, isStream: endpoint.map(streamPlaces.contains) ?? false,
-      relay: session?.target.relay.flatMap { links[$0]?.config.id }, observed: session?.observed,
-      peer: session?.peer,
-      epoch: session?.epochs.epoch, keyAge: session.map { now - $0.epochs.startedAt },
-      sessionAge: session.map { now - $0.createdAt },
-      roundTripTime: session?.liveness.smoothed, jitter: session?.liveness.jitter,
-      loss: session?.liveness.loss(now), pathSize: session?.path.limit, handshakes: link.handshakes,
-      failedHandshakes: link.failedHandshakes, rekeys: link.rekeys, lastError: error)
+    var out = TunnelStatus(link.config.id, state: connecting ? .connecting : .waiting)
+    out.endpoint = (session?.target ?? link.initiating?.target)?.endpoint
+    if out.endpoint.map(streamPlaces.contains) == true { out.stream = TunnelStream() }
+    (out.handshakes, out.failedHandshakes) = (link.handshakes, link.failedHandshakes)
+    (out.rekeys, out.lastError) = (link.rekeys, error)
+    guard let session else { return out }
+    let liveness = session.liveness
+    out.state = liveness.alive ? .established : liveness.dead ? .unreachable : .connecting
+    out.relay = session.target.relay.flatMap { links[$0]?.config.id.cluster }
+    (out.observed, out.pathSize) = (session.observed, session.path.limit)
+    out.cipher = session.peer.cipher
+    out.localCertificateExpiry = session.peer.localExpiry
+    out.remoteCertificateExpiry = session.peer.remoteExpiry
+    (out.epoch, out.keyAge) = (session.epochs.epoch, now - session.epochs.startedAt)
+    out.sessionAge = now - session.createdAt
+    (out.roundTripTime, out.jitter) = (liveness.smoothed, liveness.jitter)
+    out.loss = liveness.loss(now)
+    return out
   }
 }

@@ -92,32 +92,3 @@ public enum TunnelEvent: Hashable, Sendable {
   /// A link's packets travel in a TLS stream from now on, or in UDP again.
   case streaming(LinkID, Bool)
 }
-
-/// A link at one moment.
-public struct LinkStatus: Hashable, Sendable {
-  public var id: LinkID
-  /// Its number in the tables.
-  public var link: Int
-  public var state: TunnelState
-  public var endpoint: IPEndpoint?
-  /// Whether `endpoint` stands for a TLS stream over TCP.
-  public var isStream = false
-  /// The gateway that relays this tunnel, if no direct path exists.
-  public var relay: LinkID?
-  /// Our own address as the far side sees it.
-  public var observed: IPEndpoint?
-  public var peer: TLSPeer?
-  public var epoch: UInt64?
-  public var keyAge: Duration?
-  public var sessionAge: Duration?
-  public var roundTripTime: Duration?
-  public var jitter: Duration?
-  /// The loss rate, 0 to 1.
-  public var loss: Double?
-  /// The largest datagram that the path carries, without UDP and IP headers.
-  public var pathSize: Int?
-  public var handshakes: UInt64
-  public var failedHandshakes: UInt64
-  public var rekeys: UInt64
-  public var lastError: String?
-}

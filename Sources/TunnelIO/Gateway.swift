@@ -113,13 +113,16 @@ public final class Gateway: Sendable {
       let links = state.control.status(SystemClock.now.instant)
       let (received, strayIn) = receive.state.withLock { ($0.table.links, $0.table.strays) }
       let sent = transmit.map { $0.state.withLock { ($0.table.links, $0.table.strays) } }
-      let tunnels = links.map { link in
-        TunnelStatus(
-          link, received: received[link.link],
-          sent: sent.reduce(into: TrafficCounters()) { $0.add($1.0[link.link]) },
-          localExpiry: trust.localExpiry(link.id.slice),
-          isTranslated: state.isTranslated(link),
-          stream: link.isStream ? link.endpoint.flatMap { streams.figures($0) } : nil)
+      let tunnels = links.map { link, status in
+        var out = status
+        out.count(
+          sent: sent.reduce(into: TrafficCounters()) { $0.add($1.0[link]) },
+          received: received[link])
+        out.localCertificateExpiry = out.localCertificateExpiry ?? trust.localExpiry(out.slice)
+        out.isTranslated = state.isTranslated(status)
+        let stream = out.stream == nil ? nil : out.endpoint.flatMap { streams.figures($0) }
+        (out.endpoint, out.stream) = (stream?.remote ?? out.endpoint, stream?.costs)
+        return out
       }
       return GatewayStatus(
         replica: configuration.replica, listen: port.local, tunnels: tunnels,

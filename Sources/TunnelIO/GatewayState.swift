@@ -84,8 +84,8 @@ package struct GatewayState {
   }
 
   /// Whether the far side sees this gateway elsewhere than it is; `nil` if that is not known.
-  package func isTranslated(_ link: LinkStatus) -> Bool? {
-    guard let observed = link.observed, let endpoint = link.endpoint,
+  package func isTranslated(_ tunnel: TunnelStatus) -> Bool? {
+    guard let observed = tunnel.observed, let endpoint = tunnel.endpoint,
       let source = sources[endpoint]
     else { return nil }
     return observed != IPEndpoint(source, port: port.local.port)

@@ -1,5 +1,6 @@
 internal import Base
 internal import Foundation
+internal import Tunnel
 
 /// A gateway's status as one line of JSON: what a gateway process writes beside its plan and prints
 /// when asked, and what `starlingd` reads. Times are milliseconds; fields that are not known are left
@@ -76,7 +77,7 @@ extension GatewayStatusFile.Text {
     var state: String
     var endpoint: String?
     var relay: String?
-    var stream: Stream?
+    var stream: TunnelStream?
     var observed: String?
     var translated: Bool?
     var cipher: String?
@@ -109,11 +110,7 @@ extension GatewayStatusFile.Text {
       state = status.state.rawValue
       endpoint = status.endpoint?.description
       relay = status.relay
-      stream = status.stream.map {
-        Stream(
-          sentBytes: $0.sentBytes, receivedBytes: $0.receivedBytes,
-          droppedPackets: $0.droppedPackets)
-      }
+      stream = status.stream
       observed = status.observed?.description
       translated = status.isTranslated
       cipher = status.cipher
@@ -147,41 +144,34 @@ extension GatewayStatusFile.Text {
     }
 
     var status: TunnelStatus {
-      TunnelStatus(
-        slice: slice, cluster: cluster, replica: replica,
-        state: TunnelState(rawValue: state) ?? .waiting,
-        endpoint: endpoint.flatMap { IPEndpoint($0) }, relay: relay,
-        stream: stream.map {
-          TunnelStream(
-            sentBytes: $0.sentBytes, receivedBytes: $0.receivedBytes,
-            droppedPackets: $0.droppedPackets)
-        },
-        observed: observed.flatMap { IPEndpoint($0) }, isTranslated: translated, cipher: cipher,
-        epoch: epoch,
-        keyAge: Self.duration(keyAge.map { $0 * 1e6 }),
-        roundTripTime: Self.duration(roundTripMicroseconds.map { $0 * 1e3 }),
-        jitter: Self.duration(jitterMicroseconds.map { $0 * 1e3 }), loss: loss,
-        pathSize: pathSize, sentPackets: sentPackets, sentBytes: sentBytes,
-        receivedPackets: receivedPackets, receivedBytes: receivedBytes,
-        classes: classes.sorted { $0.key < $1.key }.map {
-          ClassTraffic(name: $0.key, figures: $0.value)
-        },
-        drops: GatewayStatusFile.list(drops), relayedPackets: relayedPackets,
-        relayedBytes: relayedBytes, localCertificateExpiry: localCertificateExpiry,
-        remoteCertificateExpiry: remoteCertificateExpiry,
-        sessionAge: Self.duration(sessionAge.map { $0 * 1e6 }), handshakes: handshakes,
-        failedHandshakes: failedHandshakes, rekeys: rekeys, lastError: lastError)
+      var out = TunnelStatus(
+        LinkID(slice: slice, cluster: cluster, replica: replica),
+        state: TunnelState(rawValue: state) ?? .waiting)
+      out.endpoint = endpoint.flatMap { IPEndpoint($0) }
+      out.observed = observed.flatMap { IPEndpoint($0) }
+      (out.relay, out.stream, out.isTranslated) = (relay, stream, translated)
+      (out.cipher, out.epoch, out.loss, out.pathSize) = (cipher, epoch, loss, pathSize)
+      out.keyAge = Self.duration(keyAge.map { $0 * 1e6 })
+      out.sessionAge = Self.duration(sessionAge.map { $0 * 1e6 })
+      out.roundTripTime = Self.duration(roundTripMicroseconds.map { $0 * 1e3 })
+      out.jitter = Self.duration(jitterMicroseconds.map { $0 * 1e3 })
+      (out.sentPackets, out.sentBytes) = (sentPackets, sentBytes)
+      (out.receivedPackets, out.receivedBytes) = (receivedPackets, receivedBytes)
+      (out.relayedPackets, out.relayedBytes) = (relayedPackets, relayedBytes)
+      out.classes = classes.sorted { $0.key < $1.key }.map {
+        ClassTraffic(name: $0.key, figures: $0.value)
+      }
+      out.drops = GatewayStatusFile.list(drops)
+      out.localCertificateExpiry = localCertificateExpiry
+      out.remoteCertificateExpiry = remoteCertificateExpiry
+      (out.handshakes, out.failedHandshakes) = (handshakes, failedHandshakes)
+      (out.rekeys, out.lastError) = (rekeys, lastError)
+      return out
     }
   }
 }
 
 extension GatewayStatusFile.Text {
-  fileprivate struct Stream: Codable {
-    var sentBytes: UInt64
-    var receivedBytes: UInt64
-    var droppedPackets: UInt64
-  }
-
   fileprivate struct Queue: Codable {
     var slice: String
     var className: String

@@ -1,36 +1,4 @@
-package import Tunnel
-
-/// Inner packets in both directions.
-public struct TrafficFigures: Codable, Hashable, Sendable {
-  public var sentPackets: UInt64 = 0
-  public var sentBytes: UInt64 = 0
-  public var receivedPackets: UInt64 = 0
-  public var receivedBytes: UInt64 = 0
-
-  init(sent: TrafficCount, received: TrafficCount) {
-    sentPackets = sent.packets
-    sentBytes = sent.bytes
-    receivedPackets = received.packets
-    receivedBytes = received.bytes
-  }
-}
-
-/// The part of a tunnel's traffic that asked for one class (`standard`, `background`, `assured`,
-/// `expedited`).
-public struct ClassTraffic: Hashable, Sendable {
-  public var name: String
-  public var figures: TrafficFigures
-
-  /// All classes, in the order of their numbers.
-  package static func list(sent: TrafficCounters, received: TrafficCounters) -> [ClassTraffic] {
-    TrafficClass.allCases.map { kind in
-      ClassTraffic(
-        name: kind.name,
-        figures: TrafficFigures(
-          sent: sent.classes[kind.rawValue], received: received.classes[kind.rawValue]))
-    }
-  }
-}
+public import Tunnel
 
 /// A slice's queue for one class. Queues exist only for slices with a rate, or on a link with one.
 public struct QueueStatus: Hashable, Sendable {

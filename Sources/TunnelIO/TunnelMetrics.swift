@@ -1,5 +1,6 @@
 internal import Base
 package import Host
+internal import Tunnel
 
 /// Tunnels as metrics, by slice and remote cluster.
 package enum TunnelMetrics {

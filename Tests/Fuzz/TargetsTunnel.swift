@@ -201,7 +201,7 @@ private struct TunnelRecording {
       }
     }
     for gateway in gateways {
-      let states = gateway.control.status(gateway.now).map(\.state)
+      let states = gateway.control.status(gateway.now).map(\.status.state)
       precondition(states == [.established, .established], "they did not meet: \(states)")
     }
     precondition(relayed > 16, "nothing was relayed")

@@ -22,7 +22,7 @@ import Testing
     for (index, other) in [(0, 2), (2, 0)] {
       let status = try #require(network.gateways[index].link(to: other, network.now))
       #expect(status.state == .established)
-      #expect(status.relay?.cluster == "c1")
+      #expect(status.relay == "c1")
       #expect(status.endpoint == nil)
     }
     network.recorded = []
@@ -63,7 +63,7 @@ import Testing
     #expect(network.gateways[0].link(to: 2, network.now)?.relay == nil)
     network.blocked = [ends]
     network.run(for: .seconds(6))
-    #expect(network.gateways[0].link(to: 2, network.now)?.relay?.cluster == "c1")
+    #expect(network.gateways[0].link(to: 2, network.now)?.relay == "c1")
     exchange(&network, 0, 2, 20)
     network.blocked = []
     network.run(for: .seconds(15))
@@ -78,7 +78,7 @@ import Testing
   func newAddressesAreTriedAtOnce(told: [Int]) {
     var network = SimulatedNetwork.mesh(3, seed: 7, apart: Self.apart)
     network.run(for: .seconds(5))
-    #expect(network.gateways[0].link(to: 2, network.now)?.relay?.cluster == "c1")
+    #expect(network.gateways[0].link(to: 2, network.now)?.relay == "c1")
     for index in told { network.configure(index) }
     var sent: [UInt32] = []
     for step in 0..<200 as Range<UInt32> {
@@ -98,12 +98,12 @@ import Testing
   @Test func anotherRelayTakesOver() {
     var network = SimulatedNetwork.mesh(4, seed: 4, apart: Self.apart)
     network.run(for: .seconds(5))
-    let first = network.gateways[0].link(to: 2, network.now)?.relay?.cluster
+    let first = network.gateways[0].link(to: 2, network.now)?.relay
     #expect(first == "c1" || first == "c3")
     let gone = first == "c1" ? 1 : 3
     network.silent = [network.gateways[gone].endpoint]
     network.run(for: .seconds(6))
-    let second = network.gateways[0].link(to: 2, network.now)?.relay?.cluster
+    let second = network.gateways[0].link(to: 2, network.now)?.relay
     #expect(second == (first == "c1" ? "c3" : "c1"))
     exchange(&network, 0, 2, 40)
   }
@@ -141,7 +141,7 @@ import Testing
   @Test func relayingIsHeldToItsRate() throws {
     var network = SimulatedNetwork.mesh(4, seed: 8, apart: [[0, 2], [2, 3], [0, 3]])
     network.run(for: .seconds(5))
-    let relays = [0, 3].map { network.gateways[$0].link(to: 2, network.now)?.relay?.cluster }
+    let relays = [0, 3].map { network.gateways[$0].link(to: 2, network.now)?.relay }
     #expect(relays == ["c1", "c1"])
     let kilobits = 400
     network.gateways[1].receive.setRelayLimit(kilobits: kilobits)

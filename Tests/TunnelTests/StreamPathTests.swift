@@ -52,7 +52,7 @@ import Testing
   }
 
   private func areStreaming(_ network: SimulatedNetwork) -> [Bool?] {
-    network.gateways.map { $0.link(network.now)?.isStream }
+    network.gateways.map { $0.link(network.now).map { $0.stream != nil } }
   }
 
   @Test(arguments: Reach.allCases, 0..<6 as Range<UInt64>)

@@ -210,10 +210,10 @@ struct SimulatedGateway {
   }
 
   /// The newest status of the only link.
-  func link(_ now: Instant) -> LinkStatus? { control.status(now).first }
+  func link(_ now: Instant) -> TunnelStatus? { control.status(now).first?.status }
 
-  func link(to index: Int, _ now: Instant) -> LinkStatus? {
-    control.status(now).first { $0.id.cluster == SimulatedNetwork.name(index).cluster }
+  func link(to index: Int, _ now: Instant) -> TunnelStatus? {
+    control.status(now).first { $0.status.cluster == SimulatedNetwork.name(index).cluster }?.status
   }
 }
 

@@ -12,6 +12,7 @@ internal import PeerIO
 internal import Replication
 internal import SetReconciliation
 internal import Slices
+internal import Tunnel
 internal import TunnelIO
 
 /// Examines this peer, its host and its paths to other peers.

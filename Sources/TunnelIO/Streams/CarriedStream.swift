@@ -7,11 +7,7 @@ internal import Tunnel
 /// What a stream costs.
 package struct StreamFigures: Hashable, Sendable {
   var remote: IPEndpoint
-  /// Bytes in the stream, without TLS and TCP.
-  var sentBytes: UInt64 = 0
-  var receivedBytes: UInt64 = 0
-  /// Datagrams that found no room in it.
-  var droppedPackets: UInt64 = 0
+  var costs = TunnelStream()
 }
 
 /// One TLS stream that carries datagrams. Before it, a local UDP socket speaks with the gateway's port:
@@ -180,7 +176,7 @@ final class CarriedStream {
         if case .ended(let reason) = step { return reason }
         return nil
       }
-      figures.receivedBytes &+= UInt64(count)
+      figures.costs.receivedBytes &+= UInt64(count)
       lastUsed = now
       reader.append(UnsafeRawBufferPointer(rebasing: buffers.records[..<count]))
     }
@@ -214,10 +210,10 @@ final class CarriedStream {
   private func transmit(_ buffers: StreamBuffers, _ now: Instant) -> String? {
     if local >= 0, buffers.receive(from: local, { queue.append($0) }) { lastUsed = now }
     if now - measured.at >= Self.measuring {
-      queue.adapt(to: figures.sentBytes - measured.bytes, in: now - measured.at)
-      measured = (now, figures.sentBytes)
+      queue.adapt(to: figures.costs.sentBytes - measured.bytes, in: now - measured.at)
+      measured = (now, figures.costs.sentBytes)
     }
-    figures.droppedPackets = queue.dropped
+    figures.costs.droppedPackets = queue.dropped
     wantsToWrite = false
     while true {
       if written == out.count {
@@ -231,7 +227,7 @@ final class CarriedStream {
       }
       guard let (count, step) = result else { return nil }
       written += count
-      figures.sentBytes &+= UInt64(count)
+      figures.costs.sentBytes &+= UInt64(count)
       switch step {
       case .done: continue
       case .waits(let toWrite):

@@ -37,13 +37,12 @@ import Tunnel
     let figures = TrafficFigures(sent: .init(), received: .init())
     var counted = figures
     counted.sentPackets = 1
-    let tunnel = TunnelStatus(
-      slice: "blue", cluster: "us", replica: "0", state: .established, keyAge: .seconds(1),
-      roundTripTime: .milliseconds(1), jitter: .zero, loss: 0, pathSize: 1_452, sentPackets: 1,
-      sentBytes: 1, receivedPackets: 1, receivedBytes: 1,
-      classes: [ClassTraffic(name: "standard", figures: counted)],
-      drops: [DropCount(reason: "replayed", packets: 1)], localCertificateExpiry: 1,
-      handshakes: 1, failedHandshakes: 0, rekeys: 0)
+    var tunnel = TunnelStatus(
+      LinkID(slice: "blue", cluster: "us", replica: "0"), state: .established)
+    (tunnel.keyAge, tunnel.roundTripTime, tunnel.jitter) = (.seconds(1), .milliseconds(1), .zero)
+    (tunnel.loss, tunnel.pathSize, tunnel.localCertificateExpiry) = (0, 1_452, 1)
+    tunnel.classes = [ClassTraffic(name: "standard", figures: counted)]
+    tunnel.drops = [DropCount(reason: "replayed", packets: 1)]
     let status = GatewayStatus(
       listen: IPEndpoint(IPAddress(v4: 0), port: 7_900), tunnels: [tunnel],
       drops: [DropCount(reason: "malformed", packets: 1)],
