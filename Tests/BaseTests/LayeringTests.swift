@@ -4,10 +4,8 @@ import Testing
 /// Cores do no IO, and nothing grows too large. `Tests/imports.py` compares each target's imports with the manifest.
 @Suite struct LayeringTests {
   private static let cores: Set<String> = [
-    "Base", "Controller", "Installer", "Kubernetes", "Membership", "Migration", "Naming", "Nodes",
-    "Peer",
-    "Replication",
-    "SetReconciliation", "Slices", "Tunnel",
+    "Base", "Controller", "Diagnosis", "Installer", "Kubernetes", "Membership", "Migration",
+    "Naming", "Nodes", "Peer", "Replication", "SetReconciliation", "Slices", "Tunnel",
   ]
   private static let lineLimit = 500
   private static let targetLimit = 8_000
