@@ -152,7 +152,7 @@ let package = Package(
     core("Nodes", ["Base", "Kubernetes", "Slices"]),
     core(
       "Peer", ["Base", "Membership", "Replication", "SetReconciliation", "Slices"], computes: true),
-    core("Diagnosis", ["Base", "Kubernetes", "Nodes", "Slices"]),
+    core("Diagnosis", ["Base", "Kubernetes", "Nodes", "Slices", "Tunnel"]),
     core("Migration", ["Base", "Slices"]),
     core("Controller", ["Base", "Naming", "Replication", "Slices", "Tunnel"]),
 
@@ -336,7 +336,7 @@ let package = Package(
     tests("Membership", ["Base"]),
     tests(
       "Replication", ["Base", "SetReconciliation"], resources: [.copy("Vectors")], computes: true),
-    tests("Slices", ["Base", "Migration", "Replication"]),
+    tests("Slices", ["Base", "Diagnosis", "Migration", "Replication", "Tunnel"]),
     tests("Naming", ["Base", "Slices"]),
     tests("Controller", ["Base", "Naming", "Replication", "Slices", "Tunnel"]),
     tests("Tunnel", ["Base", "Simulator"], computes: true),

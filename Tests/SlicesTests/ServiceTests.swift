@@ -152,39 +152,3 @@ import Testing
     #expect(view.problems.filter { $0.reason == .aliasConflict }.count == 3)
   }
 }
-
-@Suite struct ServiceExplanationTests {
-  @Test func explainsEachStep() throws {
-    var world = World()
-    try world.apply(slice(members: [member("a"), member("b")]))
-    let db = ServiceName(namespace: "shop", name: "db")
-    func explain(_ reachable: Set<String> = ["b"]) throws -> ServiceExplanation {
-      ServiceExplanation(
-        db, in: try #require(world.view.slices["blue"]), world.view,
-        reachability: Reachability(local: "a", reachable: reachable))
-    }
-    func failures(_ reachable: Set<String> = ["b"]) throws -> [String] {
-      try explain(reachable).steps.filter { $0.outcome != .passed }.map {
-        "\($0.title): \($0.detail)"
-      }
-    }
-    #expect(try failures() == ["shop/db is exported into slice blue: no cluster exports it"])
-    let scope = Scope.slice("blue")
-    world.set(
-      "slice/blue/export/b/shop/db", ServiceExport(cluster: "b", service: db).value, in: scope)
-    #expect(
-      try failures([]) == [
-        "b has ready endpoints: 0 of 0", "b can be reached: b has published no gateway yet",
-        "the name has endpoints: no cluster qualifies",
-      ])
-    let block = try #require(world.view.slices["blue"]?.member("b")?.block)
-    let address = try #require(block.address(at: 50))
-    world.set(
-      "slice/blue/export/b/shop/db/0", ExportShard(endpoints: [.init(address: address)]).value,
-      in: scope)
-    world.publishGateway("blue", "b")
-    let explanation = try explain()
-    #expect(try failures() == [] && explanation.clusters == ["b"] && explanation.works)
-    #expect(try failures([]).first == "b can be reached: its tunnel does not answer")
-  }
-}

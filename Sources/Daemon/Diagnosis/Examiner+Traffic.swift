@@ -60,7 +60,7 @@ extension Examiner {
 
   /// Resolves a service's name and connects to it from the peer's host.
   func probe(_ name: String) async -> [ProbeResult] {
-    guard platform?.hostSlices != nil, let found = ResolvedService(name, in: await view(), self)
+    guard platform?.hostSlices != nil, let found = ResolvedService(name, in: await condition())
     else { return [] }
     let (port, isUDP) = (found.port?.port ?? 0, found.port?.transport == .udp)
     let rules = found.slice.access.rules(

@@ -38,6 +38,14 @@ struct Examiner: Sendable {
       ?? ClustersetView()
   }
 
+  /// Returns the state and the reachable clusters, which decide how a name resolves.
+  func condition() async -> ClusterCondition {
+    var out = ClusterCondition(
+      cluster: cluster, zones: engine.identity.genesis.zones, view: await view())
+    out.reachability = platform?.reachability ?? [:]
+    return out
+  }
+
   func report() async -> PeerReport {
     async let own = findings(isThorough: true)
     async let paths = gossipFailures()

@@ -1,23 +1,22 @@
-internal import Base
-internal import PeerIO
-internal import Replication
-internal import Slices
+public import Base
+public import Slices
 
 /// The service that a DNS name stands for, and the endpoints that this cluster uses.
-struct ResolvedService {
-  let slice: SliceView
-  let service: ServiceImport
-  let clusters: [String]
+public struct ResolvedService: Sendable {
+  public let slice: SliceView
+  public let service: ServiceImport
+  /// The exporters whose endpoints are in the answer, ascending.
+  public let clusters: [String]
   /// Whether the name is that of the whole service, in the standard form.
-  let isStandard: Bool
+  public let isStandard: Bool
 
   /// Finds a service by its name, an alias, or the name of one of its endpoints.
-  init?(_ name: String, in view: ClustersetView, _ examiner: Examiner) {
+  public init?(_ name: String, in local: ClusterCondition) {
     let name = name.lowercased().split(separator: ".").joined(separator: ".")
-    let zones = examiner.engine.identity.genesis.zones + [NameRules.clustersetZone]
+    let zones = local.zones + [NameRules.clustersetZone]
     let suffixes = zones.flatMap { [".svc.\($0)", ".\($0)"] }
     let stem = suffixes.first(where: name.hasSuffix).map { String(name.dropLast($0.count)) }
-    for slice in view.slices(of: examiner.cluster) {
+    for slice in local.view.slices(of: local.cluster) {
       let labels = stem?.split(separator: ".").map(String.init) ?? []
       var candidates = slice.aliases.filter { $0.name == name || $0.name == stem }.map(\.service)
       for labels in [labels] + (labels.last == slice.name ? [Array(labels.dropLast())] : [])
@@ -26,8 +25,7 @@ struct ResolvedService {
           ServiceName(namespace: labels[labels.count - 1], name: labels[labels.count - 2]))
       }
       guard let service = candidates.compactMap(slice.service).first else { continue }
-      let reachability =
-        examiner.platform?.reachability?[slice.name] ?? Reachability(local: examiner.cluster)
+      let reachability = local.reachability(in: slice)
       (self.slice, self.service) = (slice, service)
       isStandard = zones.contains {
         name == "\(service.service.name).\(service.service.namespace).svc.\($0)"
@@ -38,11 +36,13 @@ struct ResolvedService {
     return nil
   }
 
-  var port: ServicePort? {
+  /// The first TCP port, else the first UDP port.
+  public var port: ServicePort? {
     service.ports.first { $0.transport == .tcp } ?? service.ports.first { $0.transport == .udp }
   }
 
-  var addresses: [IPAddress] {
+  /// Up to four ready endpoints of each cluster in the answer.
+  public var addresses: [IPAddress] {
     clusters.flatMap {
       service.export(of: $0)?.endpoints.filter(\.ready).prefix(4).map(\.address) ?? []
     }

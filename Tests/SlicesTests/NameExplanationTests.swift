@@ -1,0 +1,79 @@
+import Base
+import Diagnosis
+import Replication
+import Slices
+import Testing
+import Tunnel
+
+/// Cluster `a` asks for the service `shop/db` of cluster `b`.
+@Suite struct NameExplanationTests {
+  private var world = World()
+  private let db = ServiceName(namespace: "shop", name: "db")
+
+  init() throws {
+    try world.apply(slice(members: [member("a"), member("b")]))
+  }
+
+  private mutating func export(hasEndpoint: Bool = true) throws {
+    let (path, scope) = ("slice/blue/export/b/shop/db", Scope.slice("blue"))
+    world.set(path, ServiceExport(cluster: "b", service: db).value, in: scope)
+    guard hasEndpoint else { return }
+    let address = try #require(world.view.slices["blue"]?.member("b")?.block?.address(at: 50))
+    world.set("\(path)/0", ExportShard(endpoints: [.init(address: address)]).value, in: scope)
+    world.publishGateway("blue", "b")
+  }
+
+  private func problems(
+    _ name: String = "db.shop.svc.slice.local", reachable: Set<String> = ["b"],
+    _ change: (inout ClusterCondition) -> Void = { _ in }
+  ) -> [String] {
+    var local = ClusterCondition(cluster: "a", zones: ["slice.local"], view: world.view)
+    local.slices["blue"] = .init(lastChange: "", validity: (true, ""), membership: (true, ""))
+    local.reachability["blue"] = Reachability(local: "a", reachable: reachable)
+    change(&local)
+    return Explanation(name: name, in: local).steps.filter { $0.outcome != .passed }.map {
+      "\($0.title): \($0.detail)"
+    }
+  }
+
+  @Test mutating func followsTheExportStepByStep() throws {
+    #expect(problems() == ["shop/db is exported into slice blue: no cluster exports it"])
+    try export(hasEndpoint: false)
+    #expect(
+      problems(reachable: []) == [
+        "b has ready endpoints: 0 of 0", "b can be reached: b has published no gateway yet",
+        "the name has endpoints: no cluster qualifies",
+      ])
+    try export()
+    #expect(problems() == [])
+    #expect(problems(reachable: []).first == "b can be reached: its tunnel does not answer")
+  }
+
+  @Test mutating func namesANameOfNoService() throws {
+    try export()
+    #expect(problems("db") == ["the name belongs to a service: it has one label"])
+    #expect(
+      problems("db.shop.example.org") == [
+        "the name belongs to a service: it is in no zone of this ClusterSet"
+      ])
+  }
+
+  @Test mutating func namesProblemsOfThisCluster() throws {
+    try export()
+    #expect(problems { $0.gatewayProblem = "no device" } == ["the gateway runs: no device"])
+    #expect(
+      problems { $0.failedSlices["blue"] = "refused" } == [
+        "its rules are in force on this host: refused"
+      ])
+    #expect(problems { $0.failedSlices["green"] = "refused" } == [])
+  }
+
+  @Test mutating func namesOnlyTunnelsToExporters() throws {
+    try export()
+    let tunnels = ["b", "c"].map {
+      TunnelStatus(LinkID(slice: "blue", cluster: $0, replica: "0"), state: .unreachable)
+    }
+    #expect(
+      problems { $0.tunnels = tunnels } == ["the tunnel to b in blue carries traffic: unreachable"])
+  }
+}
