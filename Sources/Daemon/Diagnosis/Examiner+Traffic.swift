@@ -7,6 +7,7 @@ internal import Peer
 internal import PeerIO
 internal import Slices
 internal import Synchronization
+internal import Tunnel
 internal import TunnelIO
 
 extension Examiner {

@@ -2,6 +2,7 @@ public import API
 internal import Base
 internal import Diagnosis
 internal import DiagnosisIO
+internal import Host
 internal import Identity
 internal import POSIX
 internal import Peer

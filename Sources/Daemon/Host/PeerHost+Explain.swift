@@ -1,6 +1,7 @@
 public import API
 internal import Base
 internal import Diagnosis
+internal import Peer
 internal import PeerIO
 internal import Replication
 internal import Slices
