@@ -381,12 +381,19 @@ let package = Package(
   ]
 )
 
-// The commands of the CLI wait for people and servers. Optimising them would only make the first build longer.
-for target in package.targets
-where ["Admin", "Inspection", "Installer", "InstallerIO", "Migration", "starling"].contains(
-  target.name)
-{
-  target.swiftSettings = settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+// Only the paths of packets, gossip and names are optimised for speed: it takes the compiler a quarter longer than
+// optimising for size. The commands of the CLI wait for people and servers, and are not optimised.
+let optimisations = [
+  "-Osize": [
+    "API", "Daemon", "Diagnosis", "DiagnosisIO", "Feeds", "Host", "Identity", "Kubernetes",
+    "KubernetesIO", "Nodes",
+  ],
+  "-Onone": ["Admin", "Inspection", "Installer", "InstallerIO", "Migration", "starling"],
+]
+for (flag, names) in optimisations {
+  for target in package.targets where names.contains(target.name) {
+    target.swiftSettings = settings + [.unsafeFlags([flag], .when(configuration: .release))]
+  }
 }
 
 if withPlugins {
