@@ -333,6 +333,7 @@ let package = Package(
       path: "Tests/Benchmarks", swiftSettings: settings),
 
     tests("Base"),
+    tests("POSIX"),
     tests("Membership", ["Base"]),
     tests(
       "Replication", ["Base", "SetReconciliation"], resources: [.copy("Vectors")], computes: true),
