@@ -16,7 +16,7 @@ public import Base
 /// - *Incarnations* carry a boot epoch and only the member's own signature raises them.
 /// - *Views are compared* by a digest in every ping and repaired from one another (`Synchronising`).
 /// - *Dead members are probed* as long as they are admitted, so partitions of any length heal. They
-///   are remembered that long too (the design says 24 h): admission already bounds the memory.
+///   are remembered that long too: admission already bounds the memory.
 public struct Membership: Sendable {
   let identity: MemberIdentity
   let crypto: Crypto

@@ -8,7 +8,7 @@ from streams import Stream
 
 PORT = 9200
 SERVICE = "stream{}.shop.svc.slice.local"
-# By the design a second; what a busy test machine adds is not the gateways'.
+# Failover takes a second; what a busy test machine adds is not the gateways'.
 LONGEST = 5.0
 
 

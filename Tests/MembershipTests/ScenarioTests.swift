@@ -3,7 +3,7 @@ import Testing
 
 @testable import Membership
 
-/// The scenarios of the design page on gossip, in virtual time over several seeds.
+/// Failures of members and links, in virtual time over several seeds.
 @Suite struct ScenarioTests {
   #if DEBUG
     /// Debug builds are ten times slower: fewer seeds and shorter runs.

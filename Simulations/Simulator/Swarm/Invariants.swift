@@ -5,7 +5,7 @@ internal import Replication
 import SetReconciliation
 
 /// The rules that hold at every moment, checked with every input that a peer handles. The numbers are
-/// those of the design page on simulation.
+/// those of `Simulations/README.md`.
 public final class Invariants: Observer {
   public private(set) var violations: [String] = []
   /// What no peer may ever count: forged, or refused by the rules.

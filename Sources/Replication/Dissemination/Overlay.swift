@@ -2,14 +2,13 @@ public import Base
 
 /// The neighbours to which a member forwards changesets in a scope, chosen by each member alone.
 ///
-/// The design page asks for "3 nearest and 5 by rendezvous hash, symmetric", which needs messages to
-/// be symmetric: who chose me I cannot know. Here hashes put all members on rings, and a peer's
+/// Links have to be symmetric without any message about them. So hashes put all members on rings, and a peer's
 /// neighbours are those beside it (random H-graphs: Law and Siu, INFOCOM 2003): symmetric by
 /// construction, connected by each ring alone, with a diameter of O(log n), and one member more or
 /// less moves two links a ring. *World* rings run through all members, *local* ones through those
 /// within `localRoundTrip` of one another.
 ///
-/// The design's trees need to be learnt by what they save (duplicates) and mended by what they lose.
+/// Broadcast trees, as in Plumtree, would have to be learnt from duplicates and repaired after losses.
 /// In the simulator, 1,000 peers of 24 regions, flooding few links does as well from the first
 /// changeset on, for any author: local rings carry a changeset through a region within milliseconds,
 /// and of a region's many world links some one is the direct one to any other region. A changeset
