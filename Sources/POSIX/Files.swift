@@ -123,7 +123,7 @@ public enum Files {
     return stamp.mode
   }
 
-  /// Removes a file. A missing file is no error.
+  /// Removes a file, if it exists.
   public static func remove(_ path: String) throws(SystemError) {
     guard unlink(path) == 0 || errno == ENOENT else { throw SystemError("cannot remove \(path)") }
   }
