@@ -49,6 +49,7 @@ public struct Peer: Sendable {
   var attachment = ScopeAttachment()
   /// What this peer has learned already, where it began without what others know.
   var recovery: Recovery?
+  var confirmation: Confirmation? = Confirmation()
   var joining: Joining
   /// Changesets that were not taken since the start.
   public internal(set) var rejectedCount: UInt64 = 0
@@ -158,6 +159,7 @@ public struct Peer: Sendable {
     followState(now: now, effects: &effects)
     followJoining(now: now, effects: &effects)
     endRecovery(effects: &effects)
+    endConfirmation(effects: &effects)
   }
 
   private mutating func start(now: Now, effects: inout [Effect]) {

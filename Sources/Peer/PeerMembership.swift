@@ -63,12 +63,15 @@ extension Peer {
       return .ping(ping)
     }
     let shared = scopes(sharedWith: node)
-    ping.attachment = attachment.next(
-      shared, digest: { antiEntropy.digest($0) }, name: { held[$0]?.name ?? 0 })
+    var attachment = attachment
+    ping.attachment = attachment.next(shared, digest: { antiEntropy.digest($0) }) { scope in
+      ScopeAttachment.name(held[scope]?.name ?? 0, isSynced: isConfirmed(in: scope))
+    }
+    self.attachment = attachment
     return .ping(ping)
   }
 
-  private mutating func compare(
+  mutating func compare(
     _ bytes: [UInt8], from node: NodeID, now: Now, effects: inout [Effect]
   ) {
     let delay = (membership.estimatedRTT(to: node) ?? .zero) / 2
@@ -77,9 +80,16 @@ extension Peer {
     let known = scopes(sharedWith: node)
     var named: [ScopeDigest] = []
     for (name, digest) in digests {
-      for scope in known where held[scope]?.name == name {
+      for scope in known {
+        let isSynced = held[scope]?.name == name
+        guard isSynced || held[scope]?.name == ScopeAttachment.name(name, isSynced: false) else {
+          continue
+        }
+        note(node, isSynced: isSynced, in: scope)
         // Equal digests, which is what idle peers tell one another, need no more work than this.
-        if recovery != nil || !antiEntropy.agrees(with: node, on: digest, in: scope) {
+        if recovery != nil || confirmation != nil
+          || !antiEntropy.agrees(with: node, on: digest, in: scope)
+        {
           named.append(ScopeDigest(scope: scope, digest: digest))
         }
       }

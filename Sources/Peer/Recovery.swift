@@ -40,13 +40,6 @@ extension Peer {
     !isJoining && admitted[id] == nil && state.isAdmitted(configuration.cluster)
   }
 
-  /// Whether another holder has confirmed every scope since the start, or holds it alone. Until then the state may
-  /// be an old one: what others made since is missing in it.
-  public var isConfirmed: Bool {
-    guard !isBare, !isRemoved else { return false }
-    return recovery == nil || held.keys.allSatisfy(isKnown)
-  }
-
   func knowsOwnWrites(_ scope: Scope) -> Bool {
     recovery?.mayHaveWritten != true || isKnown(scope)
   }
@@ -63,7 +56,7 @@ extension Peer {
   mutating func recover(
     _ digests: [ScopeDigest], from holder: NodeID, now: Now, effects: inout [Effect]
   ) {
-    guard recovery != nil else { return }
+    guard recovery != nil || confirmation != nil else { return }
     let same = digests.filter { $0.digest == antiEntropy.digest($0.scope) }.map(\.scope)
     learned(same, from: holder, now: now, effects: &effects)
   }
@@ -81,8 +74,9 @@ extension Peer {
   private mutating func learned(
     _ scopes: [Scope], from holder: NodeID, now: Now, effects: inout [Effect]
   ) {
-    guard recovery != nil, mayKnowMore(holder) else { return }
+    guard recovery != nil || confirmation != nil, mayKnowMore(holder) else { return }
     let known = scopes.filter { !isDoubtful($0, from: holder) }
+    if confirmation != nil { confirm(known, by: holder) }
     guard let before = recovery, !before.known.isSuperset(of: known) else { return }
     recovery?.known.formUnion(known)
     publish(now: now, effects: &effects)

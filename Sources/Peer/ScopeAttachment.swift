@@ -12,6 +12,10 @@ struct ScopeAttachment {
   static let scopesPerPing = 2
   private var turn = 0
 
+  /// Returns a scope's name in a ping. A sender whose state of the scope is not confirmed inverts it. Release 0.1.0
+  /// skips such an entry, and counts as synced.
+  static func name(_ name: UInt32, isSynced: Bool) -> UInt32 { isSynced ? name : ~name }
+
   /// Digests for the next ping; `scopes` are those shared with its receiver, ascending.
   mutating func next(
     _ scopes: [Scope], digest: (Scope) -> SetDigest, name: (Scope) -> UInt32

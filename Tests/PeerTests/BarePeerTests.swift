@@ -8,7 +8,7 @@ import Slices
 import Testing
 
 /// One peer of three, with no peer at the other end: its requests are in `effects`.
-private struct BarePeer {
+struct BarePeer {
   var peer: Peer
   var set: SimulatedClusterSet
   let others: [PeerConfiguration]
