@@ -23,7 +23,9 @@ public struct InheritedRules: Sendable {
     if isConfirmed { filters = [:] }
     return known.map { slice in
       var slice = slice
-      if slice.access?.isEnforced != true { slice.access = filters[slice.slice] ?? slice.access }
+      // Once the state enforces too, it is not the older one, and an admin can end the enforcement.
+      if slice.access?.isEnforced == true { filters[slice.slice] = nil }
+      slice.access = filters[slice.slice] ?? slice.access
       return slice
     }
   }

@@ -151,6 +151,16 @@ import Testing
     }
   }
 
+  @Test mutating func anAdminEndsEnforcementBeforeTheStateIsConfirmed() {
+    set("slice/blue/access", ["mode": "Enforce"])
+    let loaded = world.controller.rules(for: LocalServices(), [])
+    world.controller.inherited = InheritedRules(saved: InheritedRules.saved(loaded))
+    world.controller.isConfirmed = false
+    #expect(world.controller.rules(for: LocalServices(), []) == loaded)
+    set("slice/blue/access", ["mode": "Off"])
+    #expect(world.controller.rules(for: LocalServices(), []).map { $0.access == nil } == [true])
+  }
+
   @Test mutating func newEndpointsWaitForTheAccessFilters() throws {
     set("slice/blue/access", ["mode": "Enforce"])
     policy(["order": ["cluster/b"]])
