@@ -12,7 +12,8 @@ struct Enforcement: Sendable {
   private(set) var version: UInt64 = 0
   /// The version at which each change came that is not in force yet.
   private var waiting: [Digest: UInt64] = [:]
-  private var hasPassed = false
+  /// Slices that no pass has served since the start; `nil` before the first pass. Their earlier changes are not in force.
+  private(set) var neverServed: Set<String>?
 
   /// Of more changes at once the later ones are not waited for.
   static let limit = 65_536
@@ -25,14 +26,19 @@ struct Enforcement: Sendable {
     for id in ids where waiting.count < Self.limit { waiting[id] = version }
   }
 
-  func isInForce(_ id: Digest) -> Bool { !isNeeded || (hasPassed && waiting[id] == nil) }
+  /// - Parameter slices: see `reached`.
+  func isInForce(_ id: Digest, slices: (Digest) -> Set<String>? = { _ in nil }) -> Bool {
+    guard isNeeded else { return true }
+    guard let neverServed, waiting[id] == nil else { return false }
+    return neverServed.isEmpty || slices(id)?.isDisjoint(with: neverServed) != false
+  }
 
   /// - Parameter slices: of a change that is still held; `nil`: it is gone.
   /// - Returns: changes that are in force from now on, ascending.
   mutating func reached(
     _ version: UInt64, except unserved: Set<String>, slices: (Digest) -> Set<String>?
   ) -> [Digest] {
-    hasPassed = true
+    neverServed = neverServed?.intersection(unserved) ?? unserved
     let done = waiting.filter { id, came in
       came <= version && (unserved.isEmpty || slices(id)?.isDisjoint(with: unserved) != false)
     }
@@ -48,13 +54,19 @@ extension Peer {
   mutating func enforced(
     _ version: UInt64, except slices: Set<String>, now: Now, effects: inout [Effect]
   ) {
-    let done = enforcement.reached(version, except: slices) { [state] id in
-      state.changeset(id).map { changeset in
-        if case .slice(let name) = changeset.scope { return [name] }
-        return Set(changeset.writes.compactMap { Self.slice(of: $0.path) })
-      }
+    let before = enforcement.neverServed
+    var done = enforcement.reached(version, except: slices) { [state] in
+      Self.slices(of: $0, in: state)
     }
+    if enforcement.neverServed != before { done += enforcementTracking.awaited }
     follow(.inForce, .applied(done.filter(isInForce)), now: now, effects: &effects)
+  }
+
+  private static func slices(of id: Digest, in state: ReplicatedState) -> Set<String>? {
+    state.changeset(id).map { changeset in
+      if case .slice(let name) = changeset.scope { return [name] }
+      return Set(changeset.writes.compactMap { slice(of: $0.path) })
+    }
   }
 
   /// `blue` of `slice/blue/member/a`.
@@ -65,7 +77,9 @@ extension Peer {
 
   /// Whether this cluster acts by a changeset.
   public var isInForce: (Digest) -> Bool {
-    { [enforcement, isApplied] id in isApplied(id) && enforcement.isInForce(id) }
+    { [enforcement, isApplied, state] id in
+      isApplied(id) && enforcement.isInForce(id) { Self.slices(of: $0, in: state) }
+    }
   }
 
   /// Hands an input to the tracking of one stage.

@@ -29,6 +29,17 @@ import Testing
     #expect(enforcement.reached(read, except: [], slices: { slices[$0] }) == [ids[0]])
   }
 
+  @Test func aRestartBringsNoFailedChangeIntoForce() {
+    var enforcement = Enforcement(isNeeded: true)
+    let slices: [Digest: Set<String>] = [ids[0]: ["blue"], ids[1]: ["green"]]
+    func inForce(afterFailureOf failed: Set<String>) -> [Bool] {
+      _ = enforcement.reached(0, except: failed) { slices[$0] }
+      return ids.prefix(2).map { id in enforcement.isInForce(id) { slices[$0] } }
+    }
+    #expect(inForce(afterFailureOf: ["blue"]) == [false, true])
+    #expect(inForce(afterFailureOf: ["green"]) == [true, true])
+  }
+
   @Test func withoutAPlatformWhatIsStoredIsInForce() {
     var enforcement = Enforcement(isNeeded: false)
     enforcement.accepted(ids)

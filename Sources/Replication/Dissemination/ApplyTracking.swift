@@ -72,6 +72,9 @@ public struct ApplyTracking: Sendable {
   /// Members that have not confirmed a tracked changeset yet, ascending.
   public func waiting(_ id: Digest) -> [NodeID] { tracked[id]?.waiting.sorted() ?? [] }
 
+  /// Changesets that a client or another member waits for, ascending.
+  public var awaited: [Digest] { Set(tracked.keys).union(watchers.keys.map(\.id)).sorted() }
+
   public var watcherCount: Int { watchers.count }
 
   /// `isApplied`: whether this peer has brought a changeset to the stage, however long ago.
