@@ -71,6 +71,7 @@ extension [Finding] {
   public var withoutConsequences: [Finding] {
     let consequences: [FindingCode: FindingCode] = [
       .capabilityMissing: .sliceNotServed, .packetRulesMissing: .sliceNotServed,
+      .gatewayDown: .sliceNotServed,
       .routeConflict: .rangeOverlap,
     ]
     let hidden = Set(

@@ -1,7 +1,12 @@
 """`apply --wait` ends when the change works everywhere, and says where it does not."""
 
 import json
+import os
+import pathlib
+import shutil
+import signal
 import sys
+import tempfile
 import unittest
 
 from lab import clusters, demo, namespaces
@@ -73,6 +78,46 @@ class InForce(unittest.TestCase):
             self.assertEqual((out["confirmed"], out["missing"]), (3, []))
             self.assertIn("b", out["inForce"]["missing"])
             self.assertIn("not in force yet in", done.stderr)
+
+    def assert_not_in_force(self, lab, text, name):
+        """Applies a manifest that the cluster `name` cannot serve."""
+        path = lab.directory / "blue.yaml"
+        path.write_text(text)
+        done = lab.clusters["a"].cli(
+            "apply", "-f", path, "--wait", "--wait-timeout", "5s", "--yes", "-o", "json", check=False)
+        self.assertEqual(done.returncode, 4, done.stderr)
+        self.assertIn(name, json.loads(done.stdout)["inForce"]["missing"])
+        clusters.eventually(lambda: "quarantined" in lab.clusters[name].cli("log"), 30, "the log marks it", 0.2)
+
+    def test_rules_that_the_kernel_does_not_load_are_not_in_force(self):
+        tools = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (tools / "nft").write_text(
+            f'#!/bin/sh\nif [ -e {tools}/full ] && [ "$1" = -f ]; then cat >/dev/null; echo no memory >&2; exit 1; fi\n'
+            f'exec {shutil.which("nft")} "$@"\n')
+        (tools / "nft").chmod(0o755)
+        with clusters.Lab(wrapper=["env", f"PATH={tools}:{os.environ['PATH']}"]) as lab:
+            story = demo.Demo(lab, lambda text: None)
+            story.form_cluster_set()
+            story.push_slice()
+            (tools / "full").touch()
+            self.assert_not_in_force(lab, demo.manifest("abc") + "  access: {mode: Enforce, rules: []}\n", "b")
+            (tools / "full").unlink()
+            clusters.eventually(lambda: "quarantined" not in lab.clusters["b"].cli("log"), 30, "it recovers", 0.2)
+
+    def test_a_cluster_whose_gateway_does_not_start_is_named_also_after_a_restart(self):
+        with clusters.Lab() as lab:
+            demo.Demo(lab, lambda text: None).form_cluster_set()
+            b = lab.clusters["b"]
+            b.kill(signal.SIGTERM)
+            lab.spawn(b.node, [sys.executable, "-c", (
+                "import socket, time; s = socket.socket(type=socket.SOCK_DGRAM);"
+                f"s.bind(('{b.address}', {b.gateway_port})); time.sleep(600)")])
+            clusters.eventually(lambda: f":{b.gateway_port}" in b.node.check(["ss", "-uln"]), 30, "the port is taken")
+            for _ in range(2):
+                b.start()
+                b.wait_joined()
+                self.assert_not_in_force(lab, demo.manifest("abc"), "b")
+                b.kill(signal.SIGTERM)
 
 
 if __name__ == "__main__":

@@ -38,6 +38,12 @@ struct RuleLoader: Sendable {
     }
   }
 
+  /// Returns the slices whose rules in force are not the `wanted` ones.
+  func lagging(behind wanted: [NodeSlice]) -> Set<String> {
+    let changed = wanted.filter { inForce[$0.slice] != $0 }.map(\.slice)
+    return Set(inForce.keys).subtracting(wanted.map(\.slice)).union(changed)
+  }
+
   /// Others took the rules away: the next `load` puts them back.
   mutating func forget() {
     inForce = [:]

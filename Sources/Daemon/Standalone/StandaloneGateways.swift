@@ -227,7 +227,10 @@ final class StandaloneGateways: Sendable {
     _ gateway: Slices.GatewayState, _ view: ClustersetView, isConfirmed: Bool
   ) -> [String: String] {
     let members = members
-    guard !members.isEmpty else { return [:] }
+    guard !members.isEmpty else {
+      let problem = state.withLock { $0.problem }
+      return gateway.devices.reduce(into: [:]) { $0[$1.slice] = problem }
+    }
     renewCertificates(gateway, view, replicas: members.map(\.local.replica))
     let refusals = members.map {
       $0.runner.apply(plan(gateway, view, of: $0.local.replica), isComplete: isConfirmed)

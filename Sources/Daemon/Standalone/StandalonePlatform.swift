@@ -45,6 +45,8 @@ final class StandalonePlatform: Platform {
     var failing = FailedSlices()
     /// By slice, why no gateway serves it.
     var gatewayRefusals: [String: String] = [:]
+    /// By slice, why the host loaded no packet rules at all.
+    var loadFailures: [String: String] = [:]
     var allocations = ""
     var latest: StandalonePass.Outcome?
     var isDirty = false
@@ -402,6 +404,7 @@ final class StandalonePlatform: Platform {
     var rules = before
     if areLost { rules.forget() }
     let known = rules.inForce
+    var failures: [String: String] = [:]
     do throws(CommandError) {
       if !slices.isEmpty { try Self.forward() }
       try await rules.load(slices) { action, script throws(CommandError) in
@@ -410,13 +413,14 @@ final class StandalonePlatform: Platform {
       }
     } catch {
       logger.error("cannot load packet rules", metadata: ["error": "\(error)"])
+      for slice in rules.lagging(behind: slices) { failures[slice] = "\(error)" }
       wakeAgain()
     }
     for (slice, refusal) in rules.refused where before.refused[slice] != refusal {
       logger.error(
         "slice not served", metadata: ["slice": "\(slice)", "reason": "\(refusal.reason)"])
     }
-    state.withLock { $0.rules = rules }
+    state.withLock { ($0.rules, $0.loadFailures) = (rules, failures) }
     return rules.inForce != known
   }
 
@@ -462,10 +466,8 @@ final class StandalonePlatform: Platform {
 
   private func reportFailures() {
     state.withLock { state in
-      var failing = state.gatewayRefusals
-      for (slice, refusal) in state.rules.refused {
-        failing[slice] = [failing[slice], refusal.reason].compactMap { $0 }.joined(separator: "; ")
-      }
+      let rules = state.loadFailures.merging(state.rules.refused.mapValues(\.reason)) { $1 }
+      let failing = state.gatewayRefusals.merging(rules) { "\($0); \($1)" }
       state.failing.report(failing, to: engine)
     }
   }

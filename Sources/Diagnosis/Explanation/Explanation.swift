@@ -80,12 +80,12 @@ public struct Explanation: Hashable, Sendable {
     check(
       slice.membership.holds, "this cluster takes part", slice.membership.detail,
       fix: "starling slice join \(name) \(local.cluster) --namespace NAMESPACE")
+    if let problem = local.gatewayProblem {
+      add(.failed, "the gateway runs", problem, fix: "Correct this and restart starlingd.")
+    }
     if let problem = local.failedSlices[name] {
       add(
         .failed, "its rules are in force on this host", problem, fix: "starling edit slice \(name)")
-    }
-    if let problem = local.gatewayProblem {
-      add(.failed, "the gateway runs", problem, fix: "Correct this and restart starlingd.")
     }
   }
 
