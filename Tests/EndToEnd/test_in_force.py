@@ -55,9 +55,11 @@ class InForce(unittest.TestCase):
             path.write_text(demo.manifest(["a", "b"]))
             a.cli("apply", "-f", path, "--wait", "--yes")
             path.write_text(demo.manifest(["a", "b", "c"]))
-            done = a.cli("apply", "-f", path, "--wait", "--wait-timeout", "4s", "--yes", check=False)
-            self.assertEqual(done.returncode, 4, done)
-            self.assertIn("not stored yet in: c", done.stderr)
+            # The second command changes nothing.
+            for command in (["apply", "-f", path], ["apply", "-f", path], ["delete", "slice", "blue", "--force"]):
+                done = a.cli(*command, "--wait", "--wait-timeout", "3s", "--yes", check=False)
+                self.assertEqual(done.returncode, 4, done)
+                self.assertIn("not stored yet in: c", done.stderr)
 
     def test_a_cluster_without_its_tunnel_is_named(self):
         with clusters.Lab() as lab:

@@ -60,8 +60,7 @@ extension AdminSession {
       if !request.format.isStructured { show(shown, request) }
       guard !shown.isEmpty else {
         try await Delivery(self).flush(state.outbox, to: client)
-        try report(DeliveryReport(plan: shown), request)
-        return
+        return try await followEarlier(shown, request, client)
       }
       let asked = try confirm(
         "Sign and send this?", isConfirmed: request.isConfirmed,
@@ -94,6 +93,23 @@ extension AdminSession {
       try done.checkArrival()
       if request.ifUnchanged { try await checkNoRival(of: current, client) }
     }
+  }
+
+  /// Reports a plan without changes. With `--wait` it first waits for the last change of each slice: a repeated command
+  /// must not succeed while the first one's change is not in force.
+  private func followEarlier(
+    _ plan: ChangePlan, _ request: ChangeRequest, _ client: PeerClient
+  ) async throws {
+    var done = DeliveryReport(plan: plan)
+    if let wait = request.wait, request.destination == .peer {
+      let names = Set(plan.slices.map(\.slice))
+      let slices = try await client.get("/v1/slices", as: [APISlice].self)
+      let last = Set(slices.filter { names.contains($0.name) }.compactMap(\.changeset))
+      try await Delivery(self, wait: wait, showsProgress: !request.format.isStructured)
+        .follow(last.sorted(), for: wait, client, &done)
+    }
+    try report(done, request)
+    try done.checkArrival()
   }
 
   private func sign(

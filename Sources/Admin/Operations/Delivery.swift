@@ -44,7 +44,7 @@ public struct Delivery: Sendable {
     report.results = try await client.push(changesets).results
     try judge(report.results)
     guard let wait else { return report }
-    try await follow(changesets, for: wait, client, &report)
+    try await follow(changesets.map(\.id), for: wait, client, &report)
     return report
   }
 
@@ -85,14 +85,14 @@ public struct Delivery: Sendable {
   }
 
   func follow(
-    _ changesets: [Changeset], for limit: Duration, _ client: PeerClient,
+    _ changesets: [Digest], for limit: Duration, _ client: PeerClient,
     _ report: inout DeliveryReport
   ) async throws {
     for changeset in changesets {
       var bar = ProgressBar(total: 0)
       let done: APIProgressDone
       defer { if showsProgress { Terminal.write(ProgressBar.clear, to: .error) } }
-      done = try await client.progress(of: changeset.id, timeout: limit) { step in
+      done = try await client.progress(of: changeset, timeout: limit) { step in
         bar.follow(step)
         if showsProgress {
           Terminal.write(bar.redraw(columns: Terminal.columns), to: .error)

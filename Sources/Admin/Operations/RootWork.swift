@@ -233,7 +233,7 @@ extension AdminSession {
       options.key = report.keyFile
       let session = try AdminSession(options, environment: environment)
       try await session.withPeer(at: client.address, silence: wait + .seconds(10)) {
-        try await delivery.follow([change], for: wait, $0, &done)
+        try await delivery.follow([change.id], for: wait, $0, &done)
       }
     }
     try print(report, request.format) {

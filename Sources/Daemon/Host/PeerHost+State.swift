@@ -247,7 +247,12 @@ private struct ProgressExpectation: Sendable {
     // Members of a slice that changes are waited for, dead or alive.
     let paths = changeset.writes.map { $0.path.split(separator: "/", maxSplits: 2) }
     let slices = Set(paths.filter { $0.count > 1 && $0[0] == "slice" }.map { String($0[1]) })
-    let members = slices.flatMap { peer.state.members(of: $0) }
+    var members = slices.flatMap { peer.state.members(of: $0) }
+    // So are the last members of a deleted slice: they may still carry its traffic.
+    for case .member(let slice, let cluster)? in changeset.writes.map({ SlicePath($0.path) })
+    where peer.state.value(SlicePath.slice(slice).text) == nil {
+      members.append(cluster)
+    }
     clusters = present.union(away.intersection(members)).sorted()
     dead = away.subtracting(clusters).sorted()
   }
