@@ -152,7 +152,7 @@ let package = Package(
     core("Nodes", ["Base", "Kubernetes", "Slices"]),
     core(
       "Peer", ["Base", "Membership", "Replication", "SetReconciliation", "Slices"], computes: true),
-    core("Diagnosis", ["Base", "Kubernetes", "Nodes", "Slices", "Tunnel"]),
+    core("Diagnosis", ["Base", "Kubernetes", "Naming", "Nodes", "Slices", "Tunnel"]),
     core("Migration", ["Base", "Slices"]),
     core("Controller", ["Base", "Naming", "Replication", "Slices", "Tunnel"]),
 

@@ -58,6 +58,22 @@ import Tunnel
       ])
   }
 
+  @Test mutating func agreesWithTheNameServerOnSimilarNames() throws {
+    try export()
+    for name in ["none.db.shop.svc.slice.local", "db.shop.slice.local", "db..shop.svc.slice.local"]
+    {
+      #expect(problems(name).first?.hasSuffix("has no such name for shop/db") == true, "\(name)")
+    }
+    #expect(problems("DB.shop.svc.clusterset.local.") == [])
+    #expect(problems("db.shop.blue.slice.local") == [])
+  }
+
+  @Test mutating func namesAnUnconfirmedStateFirst() throws {
+    #expect(problems { $0.isConfirmed = false }.first?.contains("no synced peer") == true)
+    try export()
+    #expect(problems { $0.isConfirmed = false } == [])
+  }
+
   @Test mutating func namesProblemsOfThisCluster() throws {
     try export()
     #expect(problems { $0.gatewayProblem = "no device" } == ["the gateway runs: no device"])

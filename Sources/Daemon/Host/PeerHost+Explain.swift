@@ -45,7 +45,9 @@ extension PeerHost {
           member.map { "\($0.state.rawValue) \($0.detail)" } ?? "not a member"
         ))
     }
+    out.isConfirmed = try await examiner.engine.read { $0.isConfirmed }
     guard let platform = examiner.platform else { return out }
+    out.namingProblem = platform.namingProblem
     (out.inputProblems, out.refusals) = (platform.inputProblems, await platform.refusals())
     (out.failedSlices, out.gatewayProblem) = (platform.failedSlices, platform.gatewayProblem)
     let waiting = platform.waiting.map { waiting in

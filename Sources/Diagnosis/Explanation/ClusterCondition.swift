@@ -24,6 +24,10 @@ public struct ClusterCondition: Sendable {
   public var slices: [String: Slice] = [:]
   /// The controller's last decision, keyed by slice.
   public var reachability: [String: Reachability] = [:]
+  /// Whether a synced peer has confirmed the state since the start.
+  public var isConfirmed = true
+  /// The reason why the name server does not answer yet.
+  public var namingProblem: String?
   /// Problems of this cluster's hosts.
   public var findings: [Finding] = []
   /// Errors in the services file.

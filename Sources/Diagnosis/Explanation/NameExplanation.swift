@@ -1,3 +1,5 @@
+internal import Base
+internal import Naming
 internal import Slices
 internal import Tunnel
 
@@ -17,6 +19,18 @@ extension Explanation {
         fix: "Names are SERVICE.NAMESPACE.svc.ZONE, or an alias of a slice.")
       return
     }
+    if let problem = local.namingProblem { add(.failed, "the name server answers", problem) }
+    if known == nil, !local.isConfirmed {
+      add(
+        .failed, "this peer's state is confirmed",
+        "no synced peer has answered since the start, so unknown names get SERVFAIL",
+        fix: "Let this peer reach the others, or remove clusters that are gone: starling members.")
+    }
+    if let known, Self.isMisspelled(name, of: known, local) {
+      add(
+        .failed, title, "the name server has no such name for \(known.service.service)",
+        fix: Self.advice(for: known.service.service))
+    }
     let service = known?.service.service ?? ServiceName(namespace: labels[1], name: labels[0])
     let slices = local.view.slices(of: local.cluster).filter {
       known == nil || $0.name == known?.slice.name
@@ -35,8 +49,31 @@ extension Explanation {
     if known == nil, !hasFailed {
       add(
         .failed, title, "it is in no zone of this ClusterSet",
-        fix: "Use \(service.name).\(service.namespace).svc.\(NameRules.clustersetZone).")
+        fix: Self.advice(for: service))
     }
+  }
+
+  private static func advice(for service: ServiceName) -> String {
+    "Use \(service.name).\(service.namespace).svc.\(NameRules.clustersetZone)."
+  }
+
+  /// Whether a name only resembles one of the service's names. The name server's own code decides that.
+  private static func isMisspelled(
+    _ text: String, of known: ResolvedService, _ local: ClusterCondition
+  ) -> Bool {
+    guard let name = DomainName(text) else { return true }
+    guard !known.isStandard else { return false }
+    var names = DNSReconciler()
+    let table = names.table(
+      local.view, nil,
+      .init(
+        cluster: local.cluster, zones: local.zones,
+        sources: [known.slice.name: NameSources(reachability: local.reachability(in: known.slice))],
+        clients: ClientViews(others: [known.slice.name])))
+    let query = DNSMessage(id: 1, questions: [.init(name: name, type: RecordType.a)], edns: nil)
+    let reply = try? DNSMessage(
+      Resolver(table).answer(query.encoded(), from: IPAddress(v4: 0x7f00_0001), over: .tcp))
+    return reply.map { UInt16($0.code) } == ResponseCode.nameError.rawValue
   }
 
   /// Adds the problems of this cluster's hosts and of its own export.
