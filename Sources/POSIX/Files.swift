@@ -60,11 +60,11 @@ public enum Files {
   /// Replaces a file atomically. The file is on disk, under its name, before this returns.
   ///
   /// - Parameter isOnlyWriter: the temporary file is `PATH.new`, so the next call removes what a crash left. Otherwise
-  ///   its name is random, and several processes may write at once.
+  ///   its name has 12 random hex digits before `.new`, and several processes may write at once.
   public static func replace(
     _ path: String, with bytes: [UInt8], mode: UInt32 = 0o600, isOnlyWriter: Bool = false
   ) throws(SystemError) {
-    let random = String(UInt64.random(in: .min ... .max), radix: 16)
+    let random = String(UInt64.random(in: 1 << 44..<1 << 48), radix: 16)
     let temporary = isOnlyWriter ? "\(path).new" : "\(path).\(random).new"
     if isOnlyWriter { try remove(temporary) }
     // Others may write to the directory: `O_EXCL` follows no link of theirs.

@@ -20,7 +20,7 @@ struct PluginHost: CNIHost {
       if let namespaces = PodNamespaces(json) { return namespaces }
       note("\(path) is not a file of the agent; no Pod gets a slice address")
     } catch {
-      note("\(path): \(error); no Pod gets a slice address")
+      note("\(path): \((error as? SystemError)?.reason ?? "\(error)"); no Pod gets a slice address")
     }
     return nil
   }

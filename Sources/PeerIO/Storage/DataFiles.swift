@@ -50,10 +50,11 @@ package enum DataFiles {
     return exposure
   }
 
-  /// `peer.key.0123456789ab.new`
+  /// `peer.key.0123456789ab.new`. Earlier builds wrote up to 16 digits.
   private static func isTemporary(_ name: String) -> Bool {
     let parts = name.split(separator: ".")
-    return parts.count > 2 && parts.last == "new" && parts[parts.count - 2].count == 12
+    return parts.count > 2 && parts.last == "new"
+      && (12...16).contains(parts[parts.count - 2].count)
       && parts[parts.count - 2].allSatisfy(\.isHexDigit)
   }
 }

@@ -196,13 +196,14 @@ struct StoreSalvageTests {
     _ = try await fill()
     for name in directory.names { chmod(directory.file(name), 0o644) }
     try put([1], "ca.pem.0123456789ab.new")
+    try put([1], "peer.key.0123456789abcdef.new")
     try put([1], "my.new")
     let store = try ChangesetStore(directory: directory.path)
     try await store.append([row(5_000)])
     for name in directory.names where name != "my.new" {
       #expect(try Files.read(directory.file(name), limit: 1 << 22).mode == 0o600, "\(name)")
     }
-    #expect(directory.names.contains("my.new"))
+    #expect(directory.names.filter { $0.hasSuffix(".new") } == ["my.new"])
     #expect(!directory.names.contains("ca.pem.0123456789ab.new"))
     #expect(store.findings.first?.contains("state.db (0644)") == true)
     store.close()
