@@ -71,11 +71,11 @@ class Restarts(unittest.TestCase):
         self.a.start()
         self.a.wait_joined()
         clusters.eventually(lambda: self.a.api("/v1/tunnels"), 30, "the first pass", 0.1)
-        self.assertIn("starling_access", self.a.node.check(["nft", "list", "tables"]))
+        self.assertIn("starling-access", self.a.node.check(["nft", "list", "tables"]))
         self.apply(demo.manifest("abc"))
         # The frozen exporter still refuses the connection, so the test reads this host's rules.
         clusters.eventually(
-            lambda: "starling_access" not in self.a.node.check(["nft", "list", "tables"]), 30, "the filter is gone", 0.1)
+            lambda: "starling-access" not in self.a.node.check(["nft", "list", "tables"]), 30, "the filter is gone", 0.1)
 
 
 if __name__ == "__main__":
