@@ -382,12 +382,13 @@ let package = Package(
   ]
 )
 
-// Only the paths of packets, gossip and names are optimised for speed: it takes the compiler a quarter longer than
-// optimising for size. The commands of the CLI wait for people and servers, and are not optimised.
+// Code that examines each packet, DNS query or changeset is optimised for speed. Most other code is optimised for size,
+// which takes the compiler a fifth less time. The commands of the CLI wait for people and servers, and are not optimised.
 let optimisations = [
   "-Osize": [
-    "API", "Daemon", "Diagnosis", "DiagnosisIO", "Feeds", "Host", "Identity", "Kubernetes",
-    "KubernetesIO", "Nodes",
+    "API", "Controller", "Daemon", "Diagnosis", "DiagnosisIO", "Feeds", "Host", "Identity",
+    "Kubernetes", "KubernetesIO",
+    "Nodes", "PeerIO", "Slices", "Sockets",
   ],
   "-Onone": ["Admin", "Inspection", "Installer", "InstallerIO", "Migration", "starling"],
 ]
