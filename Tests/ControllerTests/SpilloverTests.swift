@@ -157,7 +157,7 @@ import Testing
     world.controller.inherited = InheritedRules(saved: InheritedRules.saved(loaded))
     world.controller.isConfirmed = false
     #expect(world.controller.rules(for: LocalServices(), []) == loaded)
-    set("slice/blue/access", ["mode": "Off"])
+    set("slice/blue/access", ["mode": "Disabled"])
     #expect(world.controller.rules(for: LocalServices(), []).map { $0.access == nil } == [true])
   }
 
