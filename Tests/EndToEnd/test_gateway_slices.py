@@ -130,7 +130,8 @@ class GatewaySlices(unittest.TestCase):
                 self.assertIn("cannot listen on", json.dumps(one.api("/v1/status")))
                 path = lab.directory / "slice.yaml"
                 path.write_text(demo.manifest(["one"]))
-                one.cli("apply", "-f", path, "--wait", "--yes")
+                done = one.cli("apply", "-f", path, "--wait", "--wait-timeout", "3s", "--yes", check=False)
+                self.assertIn("stored everywhere, but not in force yet in: one", done.stderr)
                 one.export("shop", "web", 8080, [one.workloads["shop"][1]], demo.SLICE)
                 clusters.eventually(
                     lambda: one.resolve("shop", demo.NAME)[0] == "NOERROR", 20,
