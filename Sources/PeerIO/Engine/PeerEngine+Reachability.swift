@@ -12,40 +12,50 @@ extension PeerEngine {
   /// Few: a member's record may list any number. Without addresses of this host, since several sites may have a bridge
   /// with the same one.
   func addresses(of node: NodeID) -> [String] {
-    let all: [String]
-    if let member = bound.value.peer.membership.member(node), !member.addresses.isEmpty {
-      all = member.addresses
-    } else {
-      // A peer that this very input expelled still gets the reason.
-      all =
-        bound.value.peer.admitted[node]?.addresses
-        ?? trust.withLock { $0[node]?.addresses } ?? []
-    }
-    let others = all.lazy.filter { text in IPEndpoint(text).map { !self.isOwn($0) } ?? true }
+    let others = published(by: node).filter { text in IPEndpoint(text).map { !isOwn($0) } ?? true }
     return Array(others.prefix(ReachableAddresses.limit))
   }
 
-  /// The same as far as names are resolved.
+  /// The same as far as names are resolved. Every datagram needs them, so numeric ones are parsed once.
   func endpoints(of node: NodeID) -> [IPEndpoint] {
+    refreshOwnAddresses()
+    let all = published(by: node)
+    if let known = bound.value.endpoints[node], known.addresses == all { return known.endpoints }
+    let hasIPv6 = transports.withLock { $0?.datagrams.localAddress.address.family == .v6 }
     let cluster = cluster(of: node)
     let found = addresses(of: node).flatMap {
       (try? resolver.known($0, of: cluster)?.get()) ?? []
     }
-    let hasIPv6 = transports.withLock { $0?.datagrams.localAddress.address.family == .v6 }
-    let others = found.lazy.filter {
-      ($0.address.family == .v4 || hasIPv6) && !self.isOwn($0)
+    let others = found.filter {
+      ($0.address.family == .v4 || hasIPv6) && !isOwn($0)
     }
-    return Array(others.prefix(ReachableAddresses.limit))
+    let out = Array(others.prefix(ReachableAddresses.limit))
+    if all.allSatisfy({ IPEndpoint($0) != nil }) { bound.value.endpoints[node] = (all, out) }
+    return out
+  }
+
+  private func published(by node: NodeID) -> [String] {
+    if let member = bound.value.peer.membership.member(node), !member.addresses.isEmpty {
+      return member.addresses
+    }
+    // A peer that this very input expelled still gets the reason.
+    return bound.value.peer.admitted[node]?.addresses ?? trust.withLock { $0[node]?.addresses }
+      ?? []
   }
 
   private func isOwn(_ endpoint: IPEndpoint) -> Bool {
-    let now = SystemClock.now.instant
-    if bound.value.ownUntil <= now, let listen = transports.withLock({ $0?.datagrams.localAddress })
-    {
-      bound.value.own = ReachableAddresses.own(listen)
-      bound.value.ownUntil = now + .seconds(10)
-    }
+    refreshOwnAddresses()
     return bound.value.own.contains(endpoint)
+  }
+
+  private func refreshOwnAddresses() {
+    let now = SystemClock.instant
+    guard bound.value.ownUntil <= now,
+      let listen = transports.withLock({ $0?.datagrams.localAddress })
+    else { return }
+    bound.value.own = ReachableAddresses.own(listen)
+    bound.value.ownUntil = now + .seconds(10)
+    bound.value.endpoints = [:]
   }
 
   // MARK: One direction alone

@@ -53,8 +53,8 @@ package final class PeerEngine: Sendable {
     var isListed: Bool
   }
 
-  /// What lives on the loop.
-  struct Core {
+  /// The state on the loop. It is a class, because each read of a struct in the box would copy all of it.
+  final class Core {
     var peer: Peer
     var sessions: SealedSessions
     var wake: Scheduled<Void>?
@@ -80,6 +80,8 @@ package final class PeerEngine: Sendable {
     /// Where this peer itself listens, as read at most 10 s ago.
     var own: Set<IPEndpoint> = []
     var ownUntil = Instant.zero
+    /// The endpoints of members without host names, and the texts that they came from; valid as long as `own`.
+    var endpoints: [NodeID: (addresses: [String], endpoints: [IPEndpoint])] = [:]
     var nextSilenceWarning = Instant.zero
     var tickets: [UInt64: EventLoopPromise<[Peer.Verdict]>] = [:]
     var nextTicket: UInt64 = 0
@@ -96,6 +98,10 @@ package final class PeerEngine: Sendable {
     var dropped: [Dropped] = []
     var isDeletionScheduled = false
     var nextClockWarning = Instant.zero
+
+    init(peer: Peer, sessions: SealedSessions) {
+      (self.peer, self.sessions) = (peer, sessions)
+    }
   }
 
   struct OpenStream: Sendable {
