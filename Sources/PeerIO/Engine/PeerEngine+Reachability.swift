@@ -98,15 +98,28 @@ extension PeerEngine {
       send([], to: node)
       sendFrame([.streamPing(0)], to: node)
     }
-    let own = bound.value.peer.id
-    let present = bound.value.peer.admitted.values.map(\.id).filter {
-      $0 != own && membership.state(of: $0).isPresent
+    for node in bound.value.reachability.retries(now: now) { dial(node) }
+    dialSuccessorsSoon()
+  }
+
+  /// Tests the ports of this peer's successors, once the changes of members within a second have passed.
+  func dialSuccessorsSoon() {
+    guard !bound.value.isDialScheduled else { return }
+    bound.value.isDialScheduled = true
+    loop.scheduleTask(in: .seconds(1)) { [weak self] in
+      guard let self else { return }
+      bound.value.isDialScheduled = false
+      let (own, membership) = (bound.value.peer.id, bound.value.peer.membership)
+      let present = bound.value.peer.admitted.values.map(\.id).filter {
+        membership.state(of: $0).isPresent
+      }
+      for node in bound.value.reachability.untried(of: present, after: own) { dial(node) }
     }
-    let untried = bound.value.reachability.untried(of: present)
-    for node in bound.value.reachability.retries(now: now) + untried {
-      transports.withLock { $0 }?.streams.connect(
-        to: node, addresses: addresses(of: node), of: cluster(of: node))
-    }
+  }
+
+  private func dial(_ node: NodeID) {
+    transports.withLock { $0 }?.streams.connect(
+      to: node, addresses: addresses(of: node), of: cluster(of: node))
   }
 
   /// Clusters whose peers cannot connect to this one, ascending.

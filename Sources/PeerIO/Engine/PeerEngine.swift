@@ -69,6 +69,7 @@ package final class PeerEngine: Sendable {
       DispatchQueue(label: "starling.check.\($0)")
     }
     var isPaceScheduled = false
+    var isDialScheduled = false
     /// Who sent what the core handles now, if no admitted peer vouches for the sender.
     var stranger: IPAddress?
     var reports = SharedPace<ReportedSender>(perSecond: 0.2, burst: .seconds(150))
@@ -379,6 +380,7 @@ package final class PeerEngine: Sendable {
       for watcher in bound.value.memberWatchers.values.map({ $0 }) {
         watcher.yield(MemberTransition(node: node, previous: old, current: new))
       }
+      dialSuccessorsSoon()
       for observer in bound.value.observers { observer(.presence(node)) }
     case .refused(let id, let author, let origin, let outcome):
       recordRefused(id, by: author, from: origin, outcome)

@@ -32,10 +32,11 @@ struct Reachability {
   /// Members that this peer has dialled since it started.
   private var dialled: Set<NodeID> = []
 
-  /// A few members that were never dialled. A member that always connects first would otherwise never learn that its
-  /// port is closed.
-  func untried(of members: some Sequence<NodeID>) -> [NodeID] {
-    Array(members.lazy.filter { [dialled] in !dialled.contains($0) }.prefix(4))
+  /// Returns the two members after this peer in the order of IDs, if it has not dialled them yet. So two peers dial each
+  /// member: one that always connects first would otherwise never learn that its port is closed.
+  func untried(of members: [NodeID], after own: NodeID) -> [NodeID] {
+    let ring = members.filter { $0 > own }.sorted() + members.filter { $0 < own }.sorted()
+    return ring.prefix(2).filter { !dialled.contains($0) }
   }
 
   /// No connection to a member came about.

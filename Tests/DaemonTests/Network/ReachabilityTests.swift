@@ -8,6 +8,15 @@ import Testing
   private let third = NodeID(words: (5, 6, 7, 8))
   private let start = Instant.zero + .seconds(60)
 
+  @Test func twoPeersDialEachMemberOnce() {
+    let members = (1...30).map { NodeID(words: ($0, 0, 0, 0)) }
+    let dials = members.flatMap { Reachability().untried(of: members, after: $0) }
+    #expect(dials.sorted() == (members + members).sorted())
+    var first = Reachability()
+    first.connected(to: members[1])
+    #expect(first.untried(of: members, after: members[0]) == [members[2]])
+  }
+
   @Test func aMemberIsAskedToConnectLessAndLessOften() {
     var reachability = Reachability()
     var asked: [Int] = []
