@@ -343,7 +343,7 @@ let package = Package(
     tests("Tunnel", ["Base", "Simulator"], computes: true),
     tests("Kubernetes", ["Base", "Replication", "Slices"]),
     tests("Installer", ["Base", "Kubernetes", "Slices"]),
-    tests("Diagnosis"),
+    tests("Diagnosis", ["Base", "Slices", "Tunnel"]),
     tests("Nodes", ["Base", "Kubernetes"]),
     tests(
       "Peer",

@@ -48,8 +48,11 @@ public struct Explanation: Hashable, Sendable {
     let wanted = local.tunnels.filter {
       $0.cluster == parts.last && (parts.count < 2 || $0.slice == parts[0])
     }
+    // A slice has one tunnel for each remote gateway.
+    let slices = Set(wanted.map(\.slice)).count
     check(
-      !wanted.isEmpty, "a tunnel is wanted", "\(wanted.count) slices link the two clusters",
+      !wanted.isEmpty, "a tunnel is wanted",
+      "\(slices) \(slices == 1 ? "slice links" : "slices link") the two clusters",
       fix: "Both clusters have to be members of one slice whose topology links them.")
     for tunnel in wanted { explain(tunnel) }
     proof = "the other gateway answers probes"
