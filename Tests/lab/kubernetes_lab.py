@@ -257,6 +257,11 @@ class KubernetesLab(clusters.Lab):
         if self.coredns:
             for cluster in self.clusters.values():
                 cluster.start_coredns()
+        # A peer that has just started answers SERVFAIL for unknown names.
+        clusters.eventually(
+            lambda: all(
+                cluster.resolve(f"none.{NAMESPACE}.svc.clusterset.local")[0] == "NXDOMAIN"
+                for cluster in self.clusters.values()), 60, "all peers are synced", interval=0.1)
         return list(self.clusters.values())
 
     def gather(self):
