@@ -382,13 +382,12 @@ let package = Package(
   ]
 )
 
-// Code that examines each packet, DNS query or changeset is optimised for speed. Most other code is optimised for size,
-// which takes the compiler a fifth less time. The commands of the CLI wait for people and servers, and are not optimised.
+// The tunnel and the cores of gossip, state and names are optimised for speed. These targets are optimised for size, which
+// takes the compiler a fifth less time. The commands of the CLI wait for people and servers, and are not optimised.
 let optimisations = [
   "-Osize": [
     "API", "Controller", "Daemon", "Diagnosis", "DiagnosisIO", "Feeds", "Host", "Identity",
-    "Kubernetes", "KubernetesIO",
-    "Nodes", "PeerIO", "Slices", "Sockets",
+    "Kubernetes", "KubernetesIO", "Nodes", "PeerIO", "Slices", "Sockets",
   ],
   "-Onone": ["Admin", "Inspection", "Installer", "InstallerIO", "Migration", "starling"],
 ]
