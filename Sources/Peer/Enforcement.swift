@@ -58,8 +58,8 @@ extension Peer {
     var done = enforcement.reached(version, except: slices) { [state] in
       Self.slices(of: $0, in: state)
     }
-    if enforcement.neverServed != before { done += enforcementTracking.awaited }
-    follow(.inForce, .applied(done.filter(isInForce)), now: now, effects: &effects)
+    if enforcement.neverServed != before { done += tracking.awaited }
+    follow(.applied(stored: [], inForce: done.filter(isInForce)), now: now, effects: &effects)
   }
 
   private static func slices(of id: Digest, in state: ReplicatedState) -> Set<String>? {
@@ -82,16 +82,20 @@ extension Peer {
     }
   }
 
-  /// Hands an input to the tracking of one stage.
-  mutating func follow(
-    _ stage: ChangeStage, _ input: ApplyTracking.Input, now: Now, effects: inout [Effect]
-  ) {
-    var out: [SyncEffect] = []
-    switch stage {
-    case .stored: tracking.handle(input, isApplied: isApplied, now: now, effects: &out)
-    case .inForce:
-      enforcementTracking.handle(input, isApplied: isInForce, now: now, effects: &out)
+  /// Hands an input to the tracking of changes.
+  mutating func follow(_ input: ApplyTracking.Input, now: Now, effects: inout [Effect]) {
+    var out: [ApplyTracking.Effect] = []
+    let (isApplied, isInForce) = (isApplied, isInForce)
+    tracking.handle(
+      input, hasReached: { $1 == .stored ? isApplied($0) : isInForce($0) }, now: now, effects: &out)
+    for effect in out {
+      switch effect {
+      case .send(let node, let messages):
+        effects.append(.datagram(to: node, messages.map(PeerMessage.sync)))
+      case .confirmed(let id, let stage, let node): effects.append(.confirmed(id, stage, by: node))
+      case .refused(let reason, let node):
+        effects.append(.event(.sync(.refused(reason, from: node))))
+      }
     }
-    perform(out, now: now, effects: &effects)
   }
 }

@@ -17,7 +17,6 @@ public struct Peer: Sendable {
   var antiEntropy: AntiEntropy
   var dissemination: Dissemination
   var tracking: ApplyTracking
-  var enforcementTracking: ApplyTracking
   var enforcement: Enforcement
   var clock: HybridClock
   var clocks = PeerClocks()
@@ -89,7 +88,6 @@ public struct Peer: Sendable {
     spreading.budget = configuration.gossipBudget
     dissemination = Dissemination(local: id, options: spreading, seed: rng.next())
     tracking = ApplyTracking(local: id, seed: rng.next())
-    enforcementTracking = ApplyTracking(local: id, stage: .inForce, seed: rng.next())
     enforcement = Enforcement(isNeeded: configuration.hasPlatform)
     clock = HybridClock(latest: state.latestTime)
     joining = Joining(configuration.joining)
@@ -110,7 +108,6 @@ public struct Peer: Sendable {
     if let due = antiEntropy.nextDeadline { earliest = min(earliest, due) }
     if let due = dissemination.nextDeadline { earliest = min(earliest, due) }
     if let due = tracking.nextDeadline { earliest = min(earliest, due) }
-    if let due = enforcementTracking.nextDeadline { earliest = min(earliest, due) }
     if let due = state.nextDeadline { earliest = min(earliest, due) }
     if let due = joining.relayed.first?.due { earliest = min(earliest, due) }
     if trustIsDue { earliest = min(earliest, trustDue) }
@@ -196,10 +193,7 @@ public struct Peer: Sendable {
       dissemination.handle(.tick, source: state, now: now, effects: &out)
     }
     perform(out, now: now, effects: &effects)
-    if isDue(tracking.nextDeadline) { follow(.stored, .tick, now: now, effects: &effects) }
-    if isDue(enforcementTracking.nextDeadline) {
-      follow(.inForce, .tick, now: now, effects: &effects)
-    }
+    if isDue(tracking.nextDeadline) { follow(.tick, now: now, effects: &effects) }
   }
 
   private mutating func receive(
@@ -207,9 +201,11 @@ public struct Peer: Sendable {
   ) {
     guard admitted.roster.contains(sender) else { return }
     var about: [Membership.Message] = []
+    var progress: [SyncMessage] = []
     for message in messages {
       switch message {
       case .membership(let message): about.append(message)
+      case .sync(let message) where message.isTracking: progress.append(message)
       case .sync(let message): receive(message, from: sender, now: now, effects: &effects)
       case .streamPing(let nonce):
         effects.append(.frame(to: sender, .streamPong(nonce)))
@@ -227,6 +223,7 @@ public struct Peer: Sendable {
       case .query, .queryReply: break
       }
     }
+    if !progress.isEmpty { follow(.messages(progress, from: sender), now: now, effects: &effects) }
     member(
       about.isEmpty ? .heard(sender) : .messages(from: sender, about), now: now, effects: &effects)
   }

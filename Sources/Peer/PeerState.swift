@@ -136,8 +136,9 @@ extension Peer {
 
   mutating func stored(_ ids: [Digest], now: Now, effects: inout [Effect]) {
     unstored.subtract(ids)
-    follow(.stored, .applied(ids.filter(isApplied)), now: now, effects: &effects)
-    follow(.inForce, .applied(ids.filter(isInForce)), now: now, effects: &effects)
+    follow(
+      .applied(stored: ids.filter(isApplied), inForce: ids.filter(isInForce)), now: now,
+      effects: &effects)
   }
 
   /// Durably stored and visible here.
@@ -150,9 +151,7 @@ extension Peer {
   ) {
     let scope = state.changeset(digest)?.scope ?? .clusterset
     let members = holders(of: scope) + [id]
-    for stage in [ChangeStage.stored, .inForce] {
-      follow(stage, .track(digest, members: members, until: until), now: now, effects: &effects)
-    }
+    follow(.track(digest, members: members, until: until), now: now, effects: &effects)
   }
 
   /// A peer that may not be admitted identifies itself; its input is judged like any changeset, and
@@ -213,8 +212,6 @@ extension Peer {
     case .push, .announce, .graft, .prune:
       dissemination.handle(
         .message(message, from: sender), source: state, now: now, effects: &out)
-    case .track(_, to: let stage), .applied(_, to: let stage):
-      follow(stage, .message(message, from: sender), now: now, effects: &effects)
     case .digests(let digests, _):
       recover(digests, from: sender, now: now, effects: &effects)
       antiEntropy.handle(.message(message, from: sender), source: state, now: now, effects: &out)
@@ -232,11 +229,6 @@ extension Peer {
           reliable ? .frame(to: to, .sync(message)) : .datagram(to: to, [.sync(message)]))
       case .deliver(let changesets, let from, let arrival):
         _ = take(changesets, from: from, arrival, now: now, effects: &effects)
-      case .confirmed(let digest, let stage, let node):
-        effects.append(.confirmed(digest, stage, by: node))
-        if stage == .stored {
-          follow(.inForce, .stored(digest, by: node), now: now, effects: &effects)
-        }
       case .event(let event):
         if case .sessionEnded(let report) = event {
           recover(report, now: now, effects: &effects)

@@ -114,7 +114,7 @@ struct SyncMeasurement {
           shelves[index].changesets[changeset.id] = changeset
           feed(.setChanged(changeset.scope, inserted: [changeset.id], removed: []), to: index)
         }
-      case .confirmed, .event: break
+      case .event: break
       }
     }
   }

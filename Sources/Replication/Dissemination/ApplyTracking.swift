@@ -1,234 +1,251 @@
 public import Base
 
-/// Finds out which members have brought a changeset to one stage, for `apply --wait`.
+/// Finds out which members have stored a changeset and where it is in force, for `apply --wait`.
 ///
 /// The peer that accepted the change asks every member of its scope, and asks again those that have not answered. Each
-/// member answers as soon as it has reached the stage. Both sides are bounded: what one forgets is asked again.
+/// member answers as soon as it has reached a stage. Both stages share a datagram, so a member usually costs one
+/// question and two answers. Both sides are bounded: what one forgets is asked again.
+///
+/// Release 0.1.0 knows only the stage `stored`. Later releases send an answer for `inForce`, if need be an empty one,
+/// in each datagram that answers for `stored`. A datagram without it confirms both stages.
 public struct ApplyTracking: Sendable {
   public struct Options: Sendable {
     public var retry: Duration = .seconds(1)
-    /// Others that wait for an answer of ours, and how long.
+    /// Questions of other members that wait for an answer, for each stage, and how long they wait.
     public var watchers = 1_024
     public var watch: Duration = .seconds(60)
     /// Changesets tracked from here at a time.
     public var tracked = 256
-    /// IDs that were applied and are answered for at once.
+    /// IDs that have reached a stage and get an answer at once, also after the state has dropped them.
     public var recent = 8_192
 
     public init() {}
   }
 
   public enum Input: Sendable {
-    /// Someone here waits until these members have it, or until the deadline.
+    /// A client waits until these members have reached both stages, or until the deadline.
     case track(Digest, members: [NodeID], until: Instant)
-    /// No client waits for it any more.
-    case forget(Digest)
-    /// Brought to the stage here.
-    case applied([Digest])
-    /// This member has stored it: it can be reached, of any release.
-    case stored(Digest, by: NodeID)
-    case message(SyncMessage, from: NodeID)
+    /// These have reached a stage here.
+    case applied(stored: [Digest], inForce: [Digest])
+    /// All questions and answers of one datagram or frame.
+    case messages([SyncMessage], from: NodeID)
     case tick
   }
 
-  private struct Tracked: Sendable {
-    var waiting: Set<NodeID>
-    /// Members that have not shown that they know the question.
-    var silent: Set<NodeID>
-    /// When silent members showed that they can be reached.
-    var reached: [NodeID: Instant] = [:]
-    var until: Instant
-    var retryAt: Instant
-    var attempts: Int
+  public enum Effect: Hashable, Sendable {
+    /// The messages of one datagram.
+    case send(to: NodeID, [SyncMessage])
+    /// A member has brought a tracked changeset to a stage.
+    case confirmed(Digest, ChangeStage, by: NodeID)
+    /// The input exceeds a limit; nothing changed.
+    case refused(String, from: NodeID)
   }
 
-  private struct Watcher: Hashable, Comparable, Sendable {
-    var id: Digest
-    var peer: NodeID
+  /// One value for each stage.
+  private struct Stages<Value: Sendable>: Sendable {
+    var stored: Value
+    var inForce: Value
 
-    static func < (a: Watcher, b: Watcher) -> Bool {
-      a.id == b.id ? a.peer < b.peer : a.id < b.id
+    subscript(stage: ChangeStage) -> Value {
+      get { stage == .stored ? stored : inForce }
+      _modify { if stage == .stored { yield &stored } else { yield &inForce } }
     }
   }
 
+  private struct Tracked: Sendable {
+    var waiting: Stages<Set<NodeID>>
+    var until: Instant
+    var retryAt: Instant
+    var attempts = 0
+  }
+
+  private struct Watcher: Hashable, Sendable {
+    var id: Digest
+    var peer: NodeID
+  }
+
+  /// The IDs that each member gets a question or an answer about.
+  private typealias Outbox = [NodeID: Stages<[Digest]>]
+
+  /// IDs of one stage in a datagram: half of what it takes.
+  private static let batch = 16
+  private static let none = Stages<[Digest]>(stored: [], inForce: [])
+
   private let local: NodeID
-  private let stage: ChangeStage
   private let options: Options
   private var rng: SeededGenerator
   private var tracked: [Digest: Tracked] = [:]
-  private var watchers: [Watcher: Instant] = [:]
-  private var recent: RecentIDs
+  private var watchers = Stages<[Watcher: Instant]>(stored: [:], inForce: [:])
+  private var recent: Stages<RecentIDs>
 
-  public init(
-    local: NodeID, stage: ChangeStage = .stored, options: Options = Options(), seed: UInt64
-  ) {
+  public init(local: NodeID, options: Options = Options(), seed: UInt64) {
     self.local = local
-    self.stage = stage
     self.options = options
     rng = SeededGenerator(seed: seed)
-    recent = RecentIDs(capacity: options.recent)
+    let empty = RecentIDs(capacity: options.recent)
+    recent = Stages(stored: empty, inForce: empty)
   }
 
-  /// Members that have not confirmed a tracked changeset yet, ascending.
-  public func waiting(_ id: Digest) -> [NodeID] { tracked[id]?.waiting.sorted() ?? [] }
+  /// Members that have not confirmed a stage of a tracked changeset yet, ascending.
+  public func waiting(_ id: Digest, for stage: ChangeStage) -> [NodeID] {
+    tracked[id]?.waiting[stage].sorted() ?? []
+  }
 
-  /// Changesets that a client or another member waits for, ascending.
-  public var awaited: [Digest] { Set(tracked.keys).union(watchers.keys.map(\.id)).sorted() }
+  /// Changesets that a client or another member wants to see in force, ascending.
+  public var awaited: [Digest] { Set(tracked.keys).union(watchers.inForce.keys.map(\.id)).sorted() }
 
-  public var watcherCount: Int { watchers.count }
+  public var watcherCount: Int { watchers.stored.count + watchers.inForce.count }
 
-  /// `isApplied`: whether this peer has brought a changeset to the stage, however long ago.
+  public var nextDeadline: Instant? {
+    let own = tracked.values.lazy.map { min($0.retryAt, $0.until) }.min()
+    return [own, watchers.stored.values.min(), watchers.inForce.values.min()].compactMap { $0 }
+      .min()
+  }
+
+  /// - Parameter hasReached: whether this peer has brought a changeset to a stage, however long ago.
   public mutating func handle(
-    _ input: Input, isApplied: (Digest) -> Bool, now: Now, effects: inout [SyncEffect]
+    _ input: Input, hasReached: (Digest, ChangeStage) -> Bool, now: Now, effects: inout [Effect]
   ) {
     let now = now.instant
     switch input {
     case .track(let id, let members, let until):
-      track(id, members, until, isApplied: isApplied, now: now, effects: &effects)
-    case .forget(let id):
-      tracked[id] = nil
-    case .applied(let ids):
-      applied(ids, now: now, effects: &effects)
-    case .stored(let id, let peer):
-      reached(peer, id, now: now, effects: &effects)
-    case .message(.track(let ids, to: stage), let peer):
-      watch(ids, peer, isApplied: isApplied, now: now, effects: &effects)
-    case .message(.applied(let ids, to: stage), let peer):
-      guard ids.count <= SyncLimits.ids else { return }
-      for id in tracked.keys { tracked[id]?.silent.remove(peer) }
-      for id in ids { confirm(id, by: peer, effects: &effects) }
-    case .message:
-      break
+      guard tracked[id] != nil || tracked.count < options.tracked else {
+        return effects.append(.refused("too many changes are waited for", from: local))
+      }
+      let all = Set(members)
+      tracked[id] = Tracked(waiting: Stages(stored: all, inForce: all), until: until, retryAt: now)
+      for stage in ChangeStage.allCases where recent[stage].contains(id) || hasReached(id, stage) {
+        confirm([id], stage, by: local, effects: &effects)
+      }
+      ask(now: now, effects: &effects)
+    case .applied(let stored, let inForce):
+      applied(Stages(stored: stored, inForce: inForce), effects: &effects)
+    case .messages(let messages, let peer):
+      receive(messages, from: peer, hasReached: hasReached, now: now, effects: &effects)
     case .tick:
-      watchers = watchers.filter { $0.value > now }
-    }
-    advance(now: now, effects: &effects)
-  }
-
-  public var nextDeadline: Instant? {
-    (tracked.values.map { min($0.retryAt, $0.until) } + watchers.values).min()
-  }
-
-  private mutating func track(
-    _ id: Digest, _ members: [NodeID], _ until: Instant, isApplied: (Digest) -> Bool,
-    now: Instant, effects: inout [SyncEffect]
-  ) {
-    guard tracked[id] != nil || tracked.count < options.tracked else {
-      effects.append(.event(.refused("too many changes are waited for", from: local)))
-      return
-    }
-    tracked[id] = Tracked(
-      waiting: Set(members), silent: Set(members).subtracting([local]), until: until, retryAt: now,
-      attempts: 0)
-    if members.contains(local), recent.contains(id) || isApplied(id) {
-      confirm(id, by: local, effects: &effects)
+      for stage in ChangeStage.allCases {
+        watchers[stage] = watchers[stage].filter { $0.value > now }
+      }
+      ask(now: now, effects: &effects)
     }
   }
 
-  private mutating func reached(
-    _ peer: NodeID, _ id: Digest, now: Instant, effects: inout [SyncEffect]
-  ) {
-    guard var entry = tracked[id], entry.silent.contains(peer) else { return }
-    entry.reached[peer] = now
-    entry.retryAt = min(entry.retryAt, now + options.retry)
-    tracked[id] = entry
-    effects.append(.send(to: peer, .track([id], to: stage), reliable: false))
-  }
+  // MARK: The peer that asks
 
-  private mutating func applied(
-    _ ids: [Digest], now: Instant, effects: inout [SyncEffect]
-  ) {
-    for id in ids {
-      recent.insert(id)
-      confirm(id, by: local, effects: &effects)
-    }
-    guard !watchers.isEmpty else { return }
-    let done = Set(ids)
-    let answered = watchers.keys.filter { done.contains($0.id) }.sorted()
-    var answers: [NodeID: [Digest]] = [:]
-    for watcher in answered {
-      watchers[watcher] = nil
-      answers[watcher.peer, default: []].append(watcher.id)
-    }
-    for peer in answers.keys.sorted() {
-      answer(answers[peer] ?? [], to: peer, effects: &effects)
-    }
-  }
-
-  /// Questions without an answer for this long: then a member that can be reached does not know them.
-  private static let patience: Duration = .seconds(3)
-  /// IDs in one message: as many as a datagram takes.
-  private static let batch = 32
-
-  private func answer(_ ids: [Digest], to peer: NodeID, effects: inout [SyncEffect]) {
-    for start in stride(from: 0, to: ids.count, by: Self.batch) {
-      let batch = Array(ids[start..<min(start + Self.batch, ids.count)])
-      effects.append(.send(to: peer, .applied(batch, to: stage), reliable: false))
-    }
-  }
-
-  private mutating func watch(
-    _ ids: [Digest], _ peer: NodeID, isApplied: (Digest) -> Bool, now: Instant,
-    effects: inout [SyncEffect]
-  ) {
-    guard ids.count <= SyncLimits.ids else {
-      effects.append(.event(.refused("ids", from: peer)))
-      return
-    }
-    var have: [Digest] = []
-    for id in ids {
-      if recent.contains(id) || isApplied(id) {
-        have.append(id)
-      } else {
-        let watcher = Watcher(id: id, peer: peer)
-        if watchers[watcher] != nil || watchers.count < options.watchers {
-          watchers[watcher] = now + options.watch
+  private mutating func ask(now: Instant, effects: inout [Effect]) {
+    tracked = tracked.filter { $0.value.until > now }
+    var questions: Outbox = [:]
+    for id in tracked.keys.sorted() {
+      guard var entry = tracked[id], entry.retryAt <= now else { continue }
+      for stage in ChangeStage.allCases {
+        for peer in entry.waiting[stage] where peer != local {
+          questions[peer, default: Self.none][stage].append(id)
         }
       }
-    }
-    answer(have, to: peer, effects: &effects)
-    if have.isEmpty, stage == .inForce {
-      effects.append(.send(to: peer, .applied([], to: stage), reliable: false))
-    }
-  }
-
-  private mutating func confirm(_ id: Digest, by peer: NodeID, effects: inout [SyncEffect]) {
-    guard tracked[id]?.waiting.remove(peer) != nil else { return }
-    effects.append(.confirmed(id, stage, by: peer))
-    if tracked[id]?.waiting.isEmpty == true { tracked[id] = nil }
-  }
-
-  private mutating func advance(now: Instant, effects: inout [SyncEffect]) {
-    var questions: [NodeID: [Digest]] = [:]
-    for id in tracked.keys.sorted() {
-      guard var entry = tracked[id] else { continue }
-      guard entry.until > now else {
-        tracked[id] = nil
-        continue
-      }
-      guard entry.retryAt <= now else { continue }
-      // Release 0.1.0 does not know the question: there, only storage can be confirmed.
-      for peer in entry.silent.sorted() {
-        guard let since = entry.reached[peer], now >= since + Self.patience else { continue }
-        confirm(id, by: peer, effects: &effects)
-      }
-      guard let left = tracked[id] else { continue }
-      entry = left
-      for peer in entry.waiting where peer != local { questions[peer, default: []].append(id) }
+      let wait = options.retry * (1 << min(entry.attempts, 4))
       entry.attempts += 1
-      let isDeciding = entry.silent.contains {
-        entry.reached[$0] != nil && entry.waiting.contains($0)
-      }
-      let wait = options.retry * (isDeciding ? 1 : 1 << min(entry.attempts - 1, 4))
       entry.retryAt = now + wait + .random(upTo: wait / 4, using: &rng)
       tracked[id] = entry
     }
-    for peer in questions.keys.sorted() {
-      let ids = questions[peer] ?? []
-      for start in stride(from: 0, to: ids.count, by: Self.batch) {
-        let batch = Array(ids[start..<min(start + Self.batch, ids.count)])
-        effects.append(.send(to: peer, .track(batch, to: stage), reliable: false))
+    send(questions, effects: &effects) { ids in
+      ChangeStage.allCases.filter { !ids[$0].isEmpty }.map { .track(ids[$0], to: $0) }
+    }
+  }
+
+  private mutating func confirm(
+    _ ids: [Digest], _ stage: ChangeStage, by peer: NodeID, effects: inout [Effect]
+  ) {
+    for id in ids where tracked[id]?.waiting[stage].remove(peer) != nil {
+      effects.append(.confirmed(id, stage, by: peer))
+      if let left = tracked[id]?.waiting, left.stored.isEmpty, left.inForce.isEmpty {
+        tracked[id] = nil
       }
+    }
+  }
+
+  // MARK: The member that answers
+
+  private mutating func applied(_ ids: Stages<[Digest]>, effects: inout [Effect]) {
+    var answers: Outbox = [:]
+    for stage in ChangeStage.allCases {
+      for id in ids[stage] { recent[stage].insert(id) }
+      confirm(ids[stage], stage, by: local, effects: &effects)
+      guard !watchers[stage].isEmpty else { continue }
+      let done = Set(ids[stage])
+      let answered = watchers[stage].keys.filter { done.contains($0.id) }
+      for watcher in answered.sorted(by: { $0.id < $1.id }) {
+        watchers[stage][watcher] = nil
+        answers[watcher.peer, default: Self.none][stage].append(watcher.id)
+      }
+    }
+    answer(answers, effects: &effects)
+  }
+
+  private mutating func watch(_ watcher: Watcher, _ stage: ChangeStage, now: Instant) {
+    guard watchers[stage][watcher] != nil || watchers[stage].count < options.watchers else {
+      return
+    }
+    watchers[stage][watcher] = now + options.watch
+  }
+
+  private func answer(_ answers: Outbox, effects: inout [Effect]) {
+    send(answers, effects: &effects) { ids in
+      (ids.stored.isEmpty ? [] : [.applied(ids.stored)]) + [.applied(ids.inForce, to: .inForce)]
+    }
+  }
+
+  // MARK: Datagrams
+
+  private mutating func receive(
+    _ messages: [SyncMessage], from peer: NodeID, hasReached: (Digest, ChangeStage) -> Bool,
+    now: Instant, effects: inout [Effect]
+  ) {
+    if let limit = messages.lazy.compactMap(\.limitBroken).first {
+      return effects.append(.refused(limit, from: peer))
+    }
+    var knowsInForce = false
+    for case .applied(_, to: .inForce) in messages { knowsInForce = true }
+    var answers = Self.none
+    for message in messages {
+      switch message {
+      case .track(let ids, let stage):
+        for id in ids {
+          if recent[stage].contains(id) || hasReached(id, stage) {
+            answers[stage].append(id)
+          } else {
+            watch(Watcher(id: id, peer: peer), stage, now: now)
+          }
+        }
+      case .applied(let ids, let stage):
+        confirm(ids, stage, by: peer, effects: &effects)
+        if !knowsInForce { confirm(ids, .inForce, by: peer, effects: &effects) }
+      default: break
+      }
+    }
+    answer([peer: answers], effects: &effects)
+  }
+
+  /// Sends the IDs of each member in as few datagrams as possible.
+  private func send(
+    _ outbox: Outbox, effects: inout [Effect], as messages: (Stages<[Digest]>) -> [SyncMessage]
+  ) {
+    for (peer, ids) in outbox.sorted(by: { $0.key < $1.key }) {
+      for start in stride(from: 0, to: max(ids.stored.count, ids.inForce.count), by: Self.batch) {
+        let part = Stages(
+          stored: Array(ids.stored.dropFirst(start).prefix(Self.batch)),
+          inForce: Array(ids.inForce.dropFirst(start).prefix(Self.batch)))
+        effects.append(.send(to: peer, messages(part)))
+      }
+    }
+  }
+}
+
+extension SyncMessage {
+  /// Whether `ApplyTracking` handles this message.
+  public var isTracking: Bool {
+    switch self {
+    case .track, .applied: true
+    default: false
     }
   }
 }

@@ -1,14 +1,12 @@
 public import Base
 
-/// An action that dissemination, anti-entropy or apply tracking requests.
+/// An action that dissemination or anti-entropy requests.
 public enum SyncEffect: Hashable, Sendable {
   /// `reliable`: by stream; otherwise a datagram will do (it fits, and its loss is repaired).
   case send(to: NodeID, SyncMessage, reliable: Bool)
   /// Give these to the state: their signatures are not verified yet. What it then takes into a
   /// compared set comes back by `setChanged` and `accepted`.
   case deliver([Changeset], from: NodeID, Arrival)
-  /// A member has brought a tracked changeset to a stage.
-  case confirmed(Digest, ChangeStage, by: NodeID)
   case event(SyncEvent)
 }
 

@@ -17,9 +17,9 @@ public enum SyncMessage: Hashable, Sendable {
 
   // How far it is.
 
-  /// Asks to be told when the receiver has brought these to a stage.
+  /// Asks for an answer when the receiver has brought these to a stage.
   case track([Digest], to: ChangeStage = .stored)
-  /// The sender has brought these to a stage. An empty list says that it knows the question.
+  /// The sender has brought these to a stage. An empty list says that it knows the stage.
   case applied([Digest], to: ChangeStage = .stored)
 
   // Anti-entropy.
@@ -152,7 +152,7 @@ public enum Names: Hashable, Sendable {
 }
 
 /// How far a member has brought a change.
-public enum ChangeStage: Hashable, Sendable {
+public enum ChangeStage: CaseIterable, Hashable, Sendable {
   /// On disk, and part of the member's state.
   case stored
   /// The member's cluster acts by it: its name server answers by it, and its packets go by it.

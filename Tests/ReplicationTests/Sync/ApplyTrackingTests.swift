@@ -8,114 +8,135 @@ struct ApplyTrackingTests {
   let ids = DisseminationTests.ids(4, seed: 101)
   let change = Digest(words: (1, 2, 3, 4))
 
-  func at(_ milliseconds: Int64) -> Now {
-    Now(instant: .zero + .milliseconds(milliseconds), wallMilliseconds: 0)
+  var question: [SyncMessage] { [.track([change]), .track([change], to: .inForce)] }
+  var onlyStored: [SyncMessage] { [.applied([change]), .applied([], to: .inForce)] }
+
+  func origin(waitingFor members: [NodeID]) -> ApplyTracking {
+    var origin = ApplyTracking(local: ids[0], seed: 1)
+    origin.take(.track(change, members: members, until: .zero + .seconds(60)))
+    return origin
   }
 
-  @Test("members confirm when they have it, now or later; lost questions are asked again")
-  func confirms() {
+  @Test("one datagram asks a member about both stages")
+  func asks() {
     var origin = ApplyTracking(local: ids[0], seed: 1)
-    var other = ApplyTracking(local: ids[1], seed: 2)
-    var effects: [SyncEffect] = []
-    origin.handle(
-      .track(change, members: Array(ids.prefix(3)), until: at(10_000).instant),
-      isApplied: { _ in false }, now: at(0), effects: &effects)
+    let effects = origin.take(
+      .track(change, members: Array(ids.prefix(3)), until: .zero + .seconds(10)),
+      reached: [.stored])
     #expect(
       effects == [
-        .send(to: ids[1], .track([change]), reliable: false),
-        .send(to: ids[2], .track([change]), reliable: false),
+        .confirmed(change, .stored, by: ids[0]), .send(to: ids[1], question),
+        .send(to: ids[2], question),
       ])
-    effects = []
-    other.handle(
-      .message(.track([change]), from: ids[0]), isApplied: { _ in false }, now: at(20),
-      effects: &effects)
-    #expect(effects.isEmpty)
-    other.handle(.applied([change]), isApplied: { _ in true }, now: at(30), effects: &effects)
-    #expect(effects == [.send(to: ids[0], .applied([change]), reliable: false)])
-    effects = []
-    origin.handle(
-      .message(.applied([change]), from: ids[1]), isApplied: { _ in false }, now: at(40),
-      effects: &effects)
-    origin.handle(
-      .message(.applied([change]), from: ids[1]), isApplied: { _ in false }, now: at(41),
-      effects: &effects)
-    origin.handle(.applied([change]), isApplied: { _ in true }, now: at(42), effects: &effects)
     #expect(
-      effects == [.confirmed(change, .stored, by: ids[1]), .confirmed(change, .stored, by: ids[0])])
-    #expect(origin.waiting(change) == [ids[2]])
-    effects = []
-    origin.handle(.tick, isApplied: { _ in true }, now: at(1_500), effects: &effects)
-    #expect(effects == [.send(to: ids[2], .track([change]), reliable: false)])
-    effects = []
-    origin.handle(.tick, isApplied: { _ in true }, now: at(10_001), effects: &effects)
-    #expect(effects.isEmpty)
-    #expect(origin.waiting(change).isEmpty)
+      origin.take(.applied(stored: [], inForce: [change]))
+        == [.confirmed(change, .inForce, by: ids[0])])
+  }
+
+  @Test("a member answers when it reaches a stage, and not before")
+  func answersLater() {
+    var member = ApplyTracking(local: ids[1], seed: 2)
+    #expect(member.take(.messages(question, from: ids[0])).isEmpty)
+    #expect(
+      member.take(.applied(stored: [change], inForce: [])) == [.send(to: ids[0], onlyStored)])
+    #expect(member.awaited == [change])
+    #expect(
+      member.take(.applied(stored: [], inForce: [change]))
+        == [.send(to: ids[0], [.applied([change], to: .inForce)])])
+    #expect(member.nextDeadline == nil)
+  }
+
+  @Test("one datagram answers for all stages that were reached before the question")
+  func answersAtOnce() {
+    var member = ApplyTracking(local: ids[1], seed: 2)
+    #expect(
+      member.take(.messages(question, from: ids[0]), reached: [.stored, .inForce])
+        == [.send(to: ids[0], [.applied([change]), .applied([change], to: .inForce)])])
+    #expect(
+      member.take(.messages([.track([change])], from: ids[0]), reached: [.stored])
+        == [.send(to: ids[0], onlyStored)])
+  }
+
+  @Test("an answer counts once, and open questions are repeated until the deadline")
+  func repeats() {
+    var origin = origin(waitingFor: [ids[1], ids[2]])
+    #expect(
+      origin.take(.messages(onlyStored, from: ids[1])) == [.confirmed(change, .stored, by: ids[1])])
+    #expect(origin.take(.messages(onlyStored, from: ids[1])).isEmpty)
+    #expect(origin.take(.messages(onlyStored, from: ids[3])).isEmpty)
+    #expect(
+      origin.take(.tick, at: 2) == [
+        .send(to: ids[1], [.track([change], to: .inForce)]), .send(to: ids[2], question),
+      ])
+    #expect(origin.take(.tick, at: 60).isEmpty)
     #expect(origin.nextDeadline == nil)
   }
 
-  @Test("what was applied long since is answered at once")
-  func appliedBefore() {
-    var other = ApplyTracking(local: ids[1], seed: 2)
-    var effects: [SyncEffect] = []
-    other.handle(
-      .message(.track([change]), from: ids[0]), isApplied: { $0 == change }, now: at(0),
-      effects: &effects)
-    #expect(effects == [.send(to: ids[0], .applied([change]), reliable: false)])
+  @Test("silence after the answer for `stored` does not mean in force")
+  func silence() {
+    var origin = origin(waitingFor: [ids[1]])
+    origin.take(.messages(onlyStored, from: ids[1]))
+    for second in 1..<60 { origin.take(.tick, at: second) }
+    #expect(origin.waiting(change, for: .inForce) == [ids[1]])
   }
 
-  @Test("a member that has stored a change and does not know the other question is not waited for")
-  func earlierReleases() {
-    var origin = ApplyTracking(local: ids[0], stage: .inForce, seed: 1)
-    var other = ApplyTracking(local: ids[1], stage: .inForce, seed: 2)
-    var effects: [SyncEffect] = []
-    origin.handle(
-      .track(change, members: [ids[1], ids[2], ids[3]], until: at(60_000).instant),
-      isApplied: { _ in false }, now: at(0), effects: &effects)
+  @Test("a member of release 0.1.0 confirms both stages with its only answer")
+  func earlierRelease() {
+    var origin = origin(waitingFor: [ids[1]])
     #expect(
-      effects.first == .send(to: ids[1], .track([change], to: .inForce), reliable: false))
-    effects = []
-    other.handle(
-      .message(.track([change], to: .inForce), from: ids[0]), isApplied: { _ in false }, now: at(1),
-      effects: &effects)
-    #expect(effects == [.send(to: ids[0], .applied([], to: .inForce), reliable: false)])
-    origin.handle(
-      .message(.applied([], to: .inForce), from: ids[1]), isApplied: { _ in false }, now: at(2),
-      effects: &effects)
-    // The other stage is another tracking's business.
-    origin.handle(
-      .message(.applied([change]), from: ids[1]), isApplied: { _ in false }, now: at(3),
-      effects: &effects)
-    for peer in [ids[1], ids[2]] {
-      origin.handle(
-        .stored(change, by: peer), isApplied: { _ in false }, now: at(20_000), effects: &effects)
+      origin.take(.messages([.applied([change])], from: ids[1]))
+        == [.confirmed(change, .stored, by: ids[1]), .confirmed(change, .inForce, by: ids[1])])
+    #expect(origin.nextDeadline == nil)
+  }
+
+  @Test(
+    "each part of a long answer fits a datagram and names the stage `inForce`",
+    arguments: [
+      [ChangeStage.stored], [.stored, .inForce],
+    ])
+  func longAnswers(reached: [ChangeStage]) {
+    var rng = SeededGenerator(seed: 3)
+    var member = ApplyTracking(local: ids[1], seed: 2)
+    let many = (0..<100).map { _ in IDTrieTests.id(&rng) }
+    let effects = member.take(
+      .messages([.track(many), .track(many, to: .inForce)], from: ids[0]), reached: reached)
+    var answered: [ChangeStage: [Digest]] = [.stored: [], .inForce: []]
+    for case .send(_, let messages) in effects {
+      #expect(messages.count == 2)
+      #expect(messages.map(\.encodedSize).reduce(0, +) <= SyncLimits.datagramBytes)
+      for case .applied(let ids, let stage) in messages { answered[stage]? += ids }
     }
-    effects = []
-    for second in 21...25 {
-      origin.handle(
-        .tick, isApplied: { _ in false }, now: at(Int64(second) * 1_000), effects: &effects)
-    }
-    #expect(effects.contains(.confirmed(change, .inForce, by: ids[2])))
-    // The last one was never reached: nothing is known of it.
-    #expect(origin.waiting(change) == [ids[1], ids[3]])
+    #expect(answered == [.stored: many, .inForce: reached.contains(.inForce) ? many : []])
   }
 
   @Test("watchers are bounded, and forgotten after a minute")
   func bounded() {
     var rng = SeededGenerator(seed: 3)
-    var other = ApplyTracking(local: ids[1], seed: 2)
-    var effects: [SyncEffect] = []
+    var member = ApplyTracking(local: ids[1], seed: 2)
     for _ in 0..<20 {
       let unknown = (0..<100).map { _ in IDTrieTests.id(&rng) }
-      other.handle(
-        .message(.track(unknown), from: ids[0]), isApplied: { _ in false }, now: at(0),
-        effects: &effects)
+      member.take(.messages([.track(unknown), .track(unknown, to: .inForce)], from: ids[0]))
     }
-    #expect(other.watcherCount == 1_024)
-    other.handle(
-      .message(.track([Digest](repeating: change, count: 257)), from: ids[0]),
-      isApplied: { _ in true }, now: at(0), effects: &effects)
-    #expect(effects == [.event(.refused("ids", from: ids[0]))])
-    other.handle(.tick, isApplied: { _ in false }, now: at(60_001), effects: &effects)
-    #expect(other.watcherCount == 0)
+    #expect(member.watcherCount == 2 * 1_024)
+    let long = SyncMessage.track([Digest](repeating: change, count: 257))
+    #expect(
+      member.take(.messages([long], from: ids[0]), reached: [.stored])
+        == [.refused("ids", from: ids[0])])
+    member.take(.tick, at: 61)
+    #expect(member.watcherCount == 0)
+  }
+}
+
+extension ApplyTracking {
+  /// - Parameter reached: the stages that every changeset has reached at this peer.
+  @discardableResult
+  fileprivate mutating func take(
+    _ input: Input, reached: [ChangeStage] = [], at second: Int = 0
+  ) -> [Effect] {
+    var effects: [Effect] = []
+    handle(
+      input, hasReached: { reached.contains($1) },
+      now: Now(instant: .zero + .seconds(second), wallMilliseconds: 0), effects: &effects)
+    return effects
   }
 }

@@ -155,8 +155,6 @@ struct SyncWorld {
       case .event(let event):
         events.append((id, event))
         if case .sessionEnded(let report) = event { reports.append((id, report)) }
-      case .confirmed:
-        break
       }
     }
   }
