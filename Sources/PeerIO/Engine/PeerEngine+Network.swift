@@ -67,7 +67,7 @@ extension PeerEngine {
   /// Those with signatures to check. The core checks none of a changeset that it holds.
   private func unknownChangesets(_ messages: [PeerMessage]) -> [Digest] {
     messages.flatMap { message in
-      message.changesets.map(\.id).filter { bound.value.peer.state.changeset($0) == nil }
+      message.changesets.map(\.id).filter { id in withPeer { $0.state.changeset(id) == nil } }
     }
   }
 

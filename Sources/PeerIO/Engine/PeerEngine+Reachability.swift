@@ -35,8 +35,8 @@ extension PeerEngine {
   }
 
   private func published(by node: NodeID) -> [String] {
-    if let member = bound.value.peer.membership.member(node), !member.addresses.isEmpty {
-      return member.addresses
+    if let addresses = withPeer({ $0.membership.member(node)?.addresses }), !addresses.isEmpty {
+      return addresses
     }
     // A peer that this very input expelled still gets the reason.
     return bound.value.peer.admitted[node]?.addresses ?? trust.withLock { $0[node]?.addresses }
@@ -53,9 +53,9 @@ extension PeerEngine {
     guard bound.value.ownUntil <= now,
       let listen = transports.withLock({ $0?.datagrams.localAddress })
     else { return }
-    bound.value.own = ReachableAddresses.own(listen)
+    let own = ReachableAddresses.own(listen)
+    if own != bound.value.own { (bound.value.own, bound.value.endpoints) = (own, [:]) }
     bound.value.ownUntil = now + .seconds(10)
-    bound.value.endpoints = [:]
   }
 
   // MARK: One direction alone

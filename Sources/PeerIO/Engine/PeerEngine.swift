@@ -81,7 +81,7 @@ package final class PeerEngine: Sendable {
     /// Where this peer itself listens, as read at most 10 s ago.
     var own: Set<IPEndpoint> = []
     var ownUntil = Instant.zero
-    /// The endpoints of members without host names, and the texts that they came from; valid as long as `own`.
+    /// The endpoints of members without host names, and the texts that they came from; valid until `own` changes.
     var endpoints: [NodeID: (addresses: [String], endpoints: [IPEndpoint])] = [:]
     var nextSilenceWarning = Instant.zero
     var tickets: [UInt64: EventLoopPromise<[Peer.Verdict]>] = [:]
@@ -295,6 +295,9 @@ package final class PeerEngine: Sendable {
 
   // MARK: Inputs and effects
 
+  /// Reads the core in place, for code that runs for each datagram: `bound.value.peer.state` copies all of it.
+  @inline(__always) func withPeer<T>(_ body: (inout Peer) -> T) -> T { body(&bound.value.peer) }
+
   /// - Parameter stranger: who sent it, if no admitted peer vouches for the sender.
   func handle(
     _ input: Peer.Input, reply stream: StreamID? = nil, from stranger: IPAddress? = nil
@@ -359,6 +362,7 @@ package final class PeerEngine: Sendable {
       defer { trust = next }
       return trust[nodeID] != nil
     }
+    bound.value.endpoints = [:]
     bound.value.silence.retain { next[$0] != nil }
     bound.value.queries.budgets = bound.value.queries.budgets.filter { next[$0.key] != nil }
     bound.value.sessions.setPeers(
@@ -412,7 +416,7 @@ package final class PeerEngine: Sendable {
 
   func scheduleWake() {
     let now = SystemClock.now.instant
-    var due = bound.value.peer.nextDeadline
+    var due = withPeer { $0.nextDeadline }
     if let sealed = bound.value.sessions.nextDeadline { due = min(due, sealed) }
     guard due < .distantFuture else { return }
     // Timers in the past would starve the sockets.
