@@ -40,17 +40,20 @@ public enum CodePages {
   static func unwrittenRanges(_ maps: String) -> [Range<UInt>] {
     var ranges: [Range<UInt>] = []
     var candidate: Range<UInt>?
-    for line in maps.split(separator: "\n") {
-      let fields = line.split(separator: " ", maxSplits: 5)
-      guard let first = fields.first else { continue }
-      if first == "Anonymous:" {
-        if let candidate, fields.count > 1, fields[1] == "0" { ranges.append(candidate) }
+    // Most lines are counters like `Rss:`. They are skipped by their first byte, because splitting text is slow.
+    for line in maps.utf8.split(separator: UInt8(ascii: "\n")) {
+      if line.starts(with: "Anonymous:".utf8) {
+        if let candidate, fields(of: line).dropFirst().first == "0" { ranges.append(candidate) }
         candidate = nil
-      } else if !first.hasSuffix(":") {
-        candidate = mapping(fields)
+      } else if let first = line.first, !(UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(first) {
+        candidate = mapping(fields(of: line))
       }
     }
     return ranges
+  }
+
+  private static func fields(of line: Substring.UTF8View) -> [Substring] {
+    line.split(separator: UInt8(ascii: " "), maxSplits: 5).map(Substring.init)
   }
 
   private static func mapping(_ fields: [Substring]) -> Range<UInt>? {
