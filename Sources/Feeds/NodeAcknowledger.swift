@@ -3,15 +3,20 @@ internal import Kubernetes
 internal import KubernetesIO
 internal import Nodes
 
-/// Writes `status.observedGeneration` of a NodeNetwork once the agent has applied it. `apply --wait` waits for that.
+/// Writes to the status of a NodeNetwork which generation the agent has applied, and which slices it has left out.
+/// `apply --wait` waits for that.
 actor NodeAcknowledger {
   private let node: ObjectID
   private let document: String
   private let transport: APITransport
+  /// What the NodeNetwork says; `nil`: it does not exist.
+  private var written: NodeAcknowledgement?
   /// Oldest first. While Pods come and go, the agent is always a little behind.
   private var pending: [(generation: Int64, digest: String)] = []
 
   private static let interval: Duration = .milliseconds(100)
+  /// Intervals between two looks at the agent while no generation is pending.
+  private static let idleIntervals = 20
   /// After a write: all feeds of the cluster receive it.
   private static let pause: Duration = .milliseconds(400)
 
@@ -23,8 +28,9 @@ actor NodeAcknowledger {
 
   /// - Parameter bytes: the document that follows from the objects.
   func expect(_ bytes: [UInt8], from objects: ClusterObjects) {
+    written = objects[node].map(NodeAcknowledgement.init)
     guard let network = objects[node] else { return pending = [] }
-    let known = network.status["observedGeneration"]?.integer ?? 0
+    let known = written?.generation ?? 0
     pending.append((network.generation, NodeStatus.digest(ofDocument: bytes)))
     pending = pending.suffix(64).filter {
       known < $0.generation && $0.generation <= network.generation
@@ -32,24 +38,38 @@ actor NodeAcknowledger {
   }
 
   func run() async {
+    var round = 0
     while !Task.isCancelled {
+      round += 1
       try? await Task.sleep(for: Self.interval)
-      guard !pending.isEmpty, let digest = NodeStatus.read(forDocument: document)?.document,
-        let applied = pending.last(where: { $0.digest == digest })
-      else {
+      guard !pending.isEmpty || round.isMultiple(of: Self.idleIntervals), let next = news() else {
         continue
       }
-      let isWritten = await write(.integer(applied.generation))
+      let isWritten = await write(next)
       try? await Task.sleep(for: isWritten ? Self.pause : NodeFeed.retry)
     }
   }
 
   /// The agent may leave this node for good, and no change should wait for it then.
-  func withdraw() async { _ = await write(.null) }
+  func withdraw() async { _ = await write(NodeAcknowledgement(generation: nil)) }
 
-  private func write(_ generation: JSON) async -> Bool {
+  /// The agent's state, if it differs from what the NodeNetwork says.
+  private func news() -> NodeAcknowledgement? {
+    guard let written, let status = NodeStatus.read(forDocument: document) else { return nil }
+    let applied = pending.last { $0.digest == status.document }?.generation ?? written.generation
+    // Changes have to wait for an agent that fails on its first document too.
+    guard applied != nil || !status.problem.isEmpty else { return nil }
+    let now = NodeAcknowledgement(generation: applied ?? 0, unserved: status.unserved)
+    return now == written ? nil : now
+  }
+
+  private func write(_ acknowledgement: NodeAcknowledgement) async -> Bool {
     let request = APIRequest.mergePatch(
-      node, ["status": ["observedGeneration": generation]], subresource: "status")
-    return (try? await transport.send(request, timeout: .seconds(2)))?.isSuccess == true
+      node, ["status": acknowledgement.patch], subresource: "status")
+    guard (try? await transport.send(request, timeout: .seconds(2)))?.isSuccess == true else {
+      return false
+    }
+    if written != nil { written = acknowledgement }
+    return true
   }
 }

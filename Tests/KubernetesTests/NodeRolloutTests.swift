@@ -32,4 +32,16 @@ import Testing
     rollout.update(objects, isViewChanged: true, isWritten: true)
     #expect(rollout.lagging == ["slow"])
   }
+
+  @Test mutating func theFirstLivingNodeThatLeavesASliceOutIsNamed() {
+    let failure = NodeAcknowledgement(generation: 1, unserved: ["blue": "no IPv6"])
+    for (name, taint) in [("a", "node.kubernetes.io/unreachable"), ("b", ""), ("c", "")] {
+      put(name, 1, applied: 1, taint: .string(taint))
+      let network = KubernetesObject(
+        .nodeNetworks, ObjectKey(name: name), ["status": failure.patch])
+      #expect(NodeAcknowledgement(network) == failure)
+      objects.put(network, .nodeNetworks)
+    }
+    #expect(NodeAcknowledgement.unserved(in: objects) == ["blue": "node b: no IPv6"])
+  }
 }

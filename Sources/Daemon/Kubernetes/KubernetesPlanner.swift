@@ -46,6 +46,8 @@ actor KubernetesPlanner {
     /// To be persisted before anything is published; `nil`: as they were.
     var allocators: [String: AddressAllocator]?
     var tunnels = GatewayOperator.Report()
+    /// Slices that the gateways or a node cannot serve, with the reason.
+    var failures: [String: String]
     /// To be looked up for the next pass.
     var hostNames: Set<String> = []
     /// Of the register that says which namespaces are labelled; `nil`: it is as it should be.
@@ -72,6 +74,8 @@ actor KubernetesPlanner {
   private var gateways: GatewayOperator
   private var start = StartGuard()
   private var rollout = NodeRollout()
+  /// Slices that a node does not serve, with the reason.
+  private var unserved: [String: String] = [:]
   private var events = EventRecorder()
   /// Of gateways, the last time.
   private var told: Set<EventRecorder.Statement> = []
@@ -109,6 +113,11 @@ actor KubernetesPlanner {
       gateways.observe(
         objects, view, changed: isWhole ? nil : input.changed,
         isViewChanged: change?.slices.isEmpty != true, now: input.now)
+      if isWhole
+        || input.changed?.contains(where: { [.nodes, .nodeNetworks].contains($0.type) }) == true
+      {
+        unserved = NodeAcknowledgement.unserved(in: objects)
+      }
     }
     let tunnels = gateways.report(view, now: input.now)
     controller.isConfirmed = input.picture.isConfirmed
@@ -127,7 +136,8 @@ actor KubernetesPlanner {
     return Publication(
       decision: decision, view: view, reachability: controller.reachability,
       allocators: controller.allocators == persisted ? nil : controller.allocators,
-      tunnels: tunnels, hostNames: gateways.hostNames,
+      tunnels: tunnels, failures: tunnels.failures.merging(unserved) { first, _ in first },
+      hostNames: gateways.hostNames,
       labelWrite: input.objects.flatMap { labelWrite($0, input.changed) },
       nextSelection: controller.nextMilliseconds)
   }

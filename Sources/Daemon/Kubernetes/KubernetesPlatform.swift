@@ -356,8 +356,8 @@ final class KubernetesPlatform: Platform {
       if publication.decision.isPatient { $0.isUnsure = true }
     }
     if !work.isDataPathLagging {
-      engine.enforced(
-        input.picture.version, except: publication.decision.unready.union(work.unsettled))
+      let open = publication.decision.unready.union(work.unsettled).union(publication.failures.keys)
+      engine.enforced(input.picture.version, except: open)
     }
     if isHolder, await lease.mayWrite {
       await writer.replace(work.actions)
@@ -440,7 +440,7 @@ final class KubernetesPlatform: Platform {
       $0.nextSelection = publication.nextSelection
       ($0.view, $0.waiting) = (publication.view, publication.decision.waiting)
       ($0.reachability, $0.tunnels) = (publication.reachability, publication.tunnels)
-      $0.failing.report(publication.tunnels.failures, to: engine)
+      $0.failing.report(publication.failures, to: engine)
     }
     guard let text = publication.allocators.map({ AllocationStore.text($0) }) else { return }
     do throws(StorageError) {

@@ -26,7 +26,7 @@ public struct NodeRollout: Sendable {
     awaited = awaited.filter { key, generation in
       guard let node = objects[ObjectID(.nodes, key)], !NodeNetworkPlanner.isAway(node),
         let network = objects[ObjectID(.nodeNetworks, key)],
-        let applied = network.status["observedGeneration"]?.integer
+        let applied = NodeAcknowledgement(network).generation
       else { return false }
       // An object that was made again counts from 1.
       return applied < min(generation, network.generation)

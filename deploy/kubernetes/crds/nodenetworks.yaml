@@ -91,7 +91,17 @@ spec:
               type: object
               properties:
                 access: {description: Connections that the access filters have counted., type: object, x-kubernetes-map-type: atomic, additionalProperties: {type: integer, format: int64}}
-                observedGeneration: {description: The generation that is in force on the node., type: integer, format: int64, minimum: 0}
+                observedGeneration: {description: The generation that is in force on the node; 0 if the agent has applied none., type: integer, format: int64, minimum: 0}
+                unserved:
+                  description: Slices that the agent has left out. Their changes are not in force.
+                  type: array
+                  x-kubernetes-list-type: atomic
+                  items:
+                    type: object
+                    required: [slice]
+                    properties:
+                      slice: {description: Name of the slice., type: string}
+                      reason: {description: Why the node cannot serve it., type: string}
                 conditions:
                   description: Current conditions. Their reasons are stable across releases.
                   type: array
