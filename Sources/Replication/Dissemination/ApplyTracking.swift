@@ -102,6 +102,8 @@ public struct ApplyTracking: Sendable {
       .min()
   }
 
+  /// Takes one input.
+  ///
   /// - Parameter hasReached: whether this peer has brought a changeset to a stage, however long ago.
   public mutating func handle(
     _ input: Input, hasReached: (Digest, ChangeStage) -> Bool, now: Now, effects: inout [Effect]
