@@ -79,7 +79,7 @@ IMAGES = [
          ["sh", "-ec", "cp /etc/passwd /tmp/a && mv -f /tmp/a /tmp/b && rm /tmp/b"],
          ["ip", "-V"], ["nft", "--version"],
          # nft knows protocols by name from there alone.
-         ["grep", "-q", "^icmpv6", "/etc/protocols"]]),
+         ["grep", "-q", "^ipv6-icmp", "/etc/protocols"]]),
 ]
 
 
