@@ -146,6 +146,7 @@ public struct Peer: Sendable {
       stored(ids, now: now, effects: &effects)
       completeEnrolments(ids, now: now, effects: &effects)
     case .track(let id, let until): track(id, until: until, now: now, effects: &effects)
+    case .untrack(let id): follow(.forget(id), now: now, effects: &effects)
     case .streamProbe(let node, let reachable):
       member(.streamProbeResult(node, reachable: reachable), now: now, effects: &effects)
     case .addresses(let addresses):

@@ -91,6 +91,8 @@ extension Peer {
     case enforced(UInt64, except: Set<String>)
     /// Find out which members have stored this, and where it is in force: `confirmed` comes once for each member and stage.
     case track(Digest, until: Instant)
+    /// The last client has stopped waiting for a changeset.
+    case untrack(Digest)
     case streamProbe(NodeID, reachable: Bool)
     case addresses([String])
     /// Says goodbye; nothing but `tick` should come after it.

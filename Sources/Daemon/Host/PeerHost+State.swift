@@ -179,7 +179,11 @@ extension PeerHost {
       throw APIProblem.notFound("Changeset \(id.hex) not found on this peer.")
     }
     let timeout = Duration.milliseconds(Int64(clamping: min(timeoutMilliseconds, 600_000)))
-    let confirmations = try await engine.progress(of: id, timeout: timeout)
+    guard let confirmations = try await engine.progress(of: id, timeout: timeout) else {
+      throw APIProblem.unavailable(
+        "The change is accepted, but clients wait for too many other changes on this peer.",
+        fix: "Run the command again later, or against another peer.")
+    }
     let (stream, continuation) = AsyncStream<APIProgress>.makeStream(bufferingPolicy: .unbounded)
     let task = Task {
       continuation.yield(

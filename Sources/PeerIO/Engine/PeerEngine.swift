@@ -250,12 +250,14 @@ package final class PeerEngine: Sendable {
     package var stage: ChangeStage
   }
 
+  /// Returns the confirmations of a changeset; `nil` if clients wait for too many other changesets.
   package func progress(
     of id: Digest, timeout: Duration
-  ) async throws -> AsyncStream<Confirmation> {
-    let (stream, continuation) = AsyncStream<Confirmation>.makeStream(
-      bufferingPolicy: .unbounded)
+  ) async throws -> AsyncStream<Confirmation>? {
     try await loop.submit {
+      let isFull = self.bound.value.progress.count >= ApplyTracking.Options().tracked
+      guard !isFull || self.bound.value.progress[id] != nil else { return nil }
+      let (stream, continuation) = AsyncStream<Confirmation>.makeStream(bufferingPolicy: .unbounded)
       let watcher = self.bound.value.nextWatcher
       self.bound.value.nextWatcher += 1
       self.bound.value.progress[id, default: [:]][watcher] = continuation
@@ -264,12 +266,13 @@ package final class PeerEngine: Sendable {
           self.bound.value.progress[id]?[watcher] = nil
           if self.bound.value.progress[id]?.isEmpty == true {
             self.bound.value.progress[id] = nil
+            self.handle(.untrack(id))
           }
         }
       }
       self.handle(.track(id, until: SystemClock.now.instant + timeout))
+      return stream
     }.get()
-    return stream
   }
 
   package func memberTransitions() async throws -> AsyncStream<MemberTransition> {

@@ -10,6 +10,7 @@ public import Base
 /// in each datagram that answers for `stored`. A datagram without it confirms both stages.
 public struct ApplyTracking: Sendable {
   public struct Options: Sendable {
+    /// Between two questions, plus up to a quarter. It does not grow: a member may return just before the deadline.
     public var retry: Duration = .seconds(1)
     /// Questions of other members that wait for an answer, for each stage, and how long they wait.
     public var watchers = 1_024
@@ -25,6 +26,8 @@ public struct ApplyTracking: Sendable {
   public enum Input: Sendable {
     /// A client waits until these members have reached both stages, or until the deadline.
     case track(Digest, members: [NodeID], until: Instant)
+    /// No client waits for it any more.
+    case forget(Digest)
     /// These have reached a stage here.
     case applied(stored: [Digest], inForce: [Digest])
     /// All questions and answers of one datagram or frame.
@@ -56,7 +59,6 @@ public struct ApplyTracking: Sendable {
     var waiting: Stages<Set<NodeID>>
     var until: Instant
     var retryAt: Instant
-    var attempts = 0
   }
 
   private struct Watcher: Hashable, Sendable {
@@ -114,12 +116,15 @@ public struct ApplyTracking: Sendable {
       guard tracked[id] != nil || tracked.count < options.tracked else {
         return effects.append(.refused("too many changes are waited for", from: local))
       }
-      let all = Set(members)
+      // A new client needs all confirmations, and an earlier client may wait longer.
+      let (all, until) = (Set(members), max(until, tracked[id]?.until ?? until))
       tracked[id] = Tracked(waiting: Stages(stored: all, inForce: all), until: until, retryAt: now)
       for stage in ChangeStage.allCases where recent[stage].contains(id) || hasReached(id, stage) {
         confirm([id], stage, by: local, effects: &effects)
       }
       ask(now: now, effects: &effects)
+    case .forget(let id):
+      tracked[id] = nil
     case .applied(let stored, let inForce):
       applied(Stages(stored: stored, inForce: inForce), effects: &effects)
     case .messages(let messages, let peer):
@@ -144,9 +149,7 @@ public struct ApplyTracking: Sendable {
           questions[peer, default: Self.none][stage].append(id)
         }
       }
-      let wait = options.retry * (1 << min(entry.attempts, 4))
-      entry.attempts += 1
-      entry.retryAt = now + wait + .random(upTo: wait / 4, using: &rng)
+      entry.retryAt = now + options.retry + .random(upTo: options.retry / 4, using: &rng)
       tracked[id] = entry
     }
     send(questions, effects: &effects) { ids in

@@ -72,6 +72,24 @@ struct ApplyTrackingTests {
     #expect(origin.nextDeadline == nil)
   }
 
+  @Test("a member that returns shortly before the deadline is asked")
+  func lateMember() {
+    var origin = origin(waitingFor: [ids[1]])
+    for second in stride(from: 2, to: 60, by: 2) {
+      #expect(origin.take(.tick, at: second) == [.send(to: ids[1], question)])
+    }
+  }
+
+  @Test("a second client with an earlier deadline does not end the wait of the first")
+  func twoClients() {
+    var origin = origin(waitingFor: [ids[1]])
+    origin.take(.track(change, members: [ids[1]], until: .zero + .seconds(2)), at: 1)
+    origin.take(.tick, at: 5)
+    #expect(origin.waiting(change, for: .stored) == [ids[1]])
+    origin.take(.forget(change), at: 6)
+    #expect(origin.nextDeadline == nil)
+  }
+
   @Test("silence after the answer for `stored` does not mean in force")
   func silence() {
     var origin = origin(waitingFor: [ids[1]])
