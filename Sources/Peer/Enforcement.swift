@@ -12,8 +12,8 @@ struct Enforcement: Sendable {
   private(set) var version: UInt64 = 0
   /// The version at which each change came that is not in force yet.
   private var waiting: [Digest: UInt64] = [:]
-  /// Slices that no pass has served since the start; `nil` before the first pass. Their earlier changes are not in force.
-  private(set) var neverServed: Set<String>?
+  /// Slices that the last pass could not serve; `nil` before the first pass. None of their changes is in force.
+  private(set) var unserved: Set<String>?
 
   /// Of more changes at once the later ones are not waited for.
   static let limit = 65_536
@@ -29,8 +29,8 @@ struct Enforcement: Sendable {
   /// - Parameter slices: see `reached`.
   func isInForce(_ id: Digest, slices: (Digest) -> Set<String>? = { _ in nil }) -> Bool {
     guard isNeeded else { return true }
-    guard let neverServed, waiting[id] == nil else { return false }
-    return neverServed.isEmpty || slices(id)?.isDisjoint(with: neverServed) != false
+    guard let unserved, waiting[id] == nil else { return false }
+    return unserved.isEmpty || slices(id)?.isDisjoint(with: unserved) != false
   }
 
   /// - Parameter slices: of a change that is still held; `nil`: it is gone.
@@ -38,7 +38,7 @@ struct Enforcement: Sendable {
   mutating func reached(
     _ version: UInt64, except unserved: Set<String>, slices: (Digest) -> Set<String>?
   ) -> [Digest] {
-    neverServed = neverServed?.intersection(unserved) ?? unserved
+    self.unserved = unserved
     let done = waiting.filter { id, came in
       came <= version && (unserved.isEmpty || slices(id)?.isDisjoint(with: unserved) != false)
     }
@@ -54,11 +54,11 @@ extension Peer {
   mutating func enforced(
     _ version: UInt64, except slices: Set<String>, now: Now, effects: inout [Effect]
   ) {
-    let before = enforcement.neverServed
+    let before = enforcement.unserved
     var done = enforcement.reached(version, except: slices) { [state] in
       Self.slices(of: $0, in: state)
     }
-    if enforcement.neverServed != before { done += tracking.awaited }
+    if enforcement.unserved != before { done += tracking.awaited }
     follow(.applied(stored: [], inForce: done.filter(isInForce)), now: now, effects: &effects)
   }
 
@@ -85,9 +85,12 @@ extension Peer {
   /// Hands an input to the tracking of changes.
   mutating func follow(_ input: ApplyTracking.Input, now: Now, effects: inout [Effect]) {
     var out: [ApplyTracking.Effect] = []
-    let (isApplied, isInForce) = (isApplied, isInForce)
-    tracking.handle(
-      input, hasReached: { $1 == .stored ? isApplied($0) : isInForce($0) }, now: now, effects: &out)
+    let (state, isApplied, isInForce) = (state, isApplied, isInForce)
+    func hasReached(_ id: Digest, _ stage: ChangeStage) -> Bool? {
+      guard state.changeset(id) != nil else { return nil }
+      return stage == .stored ? isApplied(id) : isInForce(id)
+    }
+    tracking.handle(input, hasReached: hasReached, now: now, effects: &out)
     for effect in out {
       switch effect {
       case .send(let node, let messages):

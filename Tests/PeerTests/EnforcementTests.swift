@@ -29,7 +29,7 @@ import Testing
     #expect(enforcement.reached(read, except: [], slices: { slices[$0] }) == [ids[0]])
   }
 
-  @Test func aRestartBringsNoFailedChangeIntoForce() {
+  @Test func anEarlierChangeIsInForceOnlyWhileItsSliceIsServed() {
     var enforcement = Enforcement(isNeeded: true)
     let slices: [Digest: Set<String>] = [ids[0]: ["blue"], ids[1]: ["green"]]
     func inForce(afterFailureOf failed: Set<String>) -> [Bool] {
@@ -37,7 +37,8 @@ import Testing
       return ids.prefix(2).map { id in enforcement.isInForce(id) { slices[$0] } }
     }
     #expect(inForce(afterFailureOf: ["blue"]) == [false, true])
-    #expect(inForce(afterFailureOf: ["green"]) == [true, true])
+    #expect(inForce(afterFailureOf: ["green"]) == [true, false])
+    #expect(inForce(afterFailureOf: []) == [true, true])
   }
 
   @Test func withoutAPlatformWhatIsStoredIsInForce() {

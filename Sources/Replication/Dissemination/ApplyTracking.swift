@@ -17,7 +17,7 @@ public struct ApplyTracking: Sendable {
     public var watch: Duration = .seconds(60)
     /// Changesets tracked from here at a time.
     public var tracked = 256
-    /// IDs that have reached a stage and get an answer at once, also after the state has dropped them.
+    /// IDs that have reached a stage; they get an answer after the state has dropped them.
     public var recent = 8_192
 
     public init() {}
@@ -106,9 +106,9 @@ public struct ApplyTracking: Sendable {
 
   /// Takes one input.
   ///
-  /// - Parameter hasReached: whether this peer has brought a changeset to a stage, however long ago.
+  /// - Parameter hasReached: whether a changeset is at a stage here; `nil` if the state does not hold it.
   public mutating func handle(
-    _ input: Input, hasReached: (Digest, ChangeStage) -> Bool, now: Now, effects: inout [Effect]
+    _ input: Input, hasReached: (Digest, ChangeStage) -> Bool?, now: Now, effects: inout [Effect]
   ) {
     let now = now.instant
     switch input {
@@ -119,7 +119,7 @@ public struct ApplyTracking: Sendable {
       // A new client needs all confirmations, and an earlier client may wait longer.
       let (all, until) = (Set(members), max(until, tracked[id]?.until ?? until))
       tracked[id] = Tracked(waiting: Stages(stored: all, inForce: all), until: until, retryAt: now)
-      for stage in ChangeStage.allCases where recent[stage].contains(id) || hasReached(id, stage) {
+      for stage in ChangeStage.allCases where hasReached(id, stage) ?? recent[stage].contains(id) {
         confirm([id], stage, by: local, effects: &effects)
       }
       ask(now: now, effects: &effects)
@@ -202,7 +202,7 @@ public struct ApplyTracking: Sendable {
   // MARK: Datagrams
 
   private mutating func receive(
-    _ messages: [SyncMessage], from peer: NodeID, hasReached: (Digest, ChangeStage) -> Bool,
+    _ messages: [SyncMessage], from peer: NodeID, hasReached: (Digest, ChangeStage) -> Bool?,
     now: Instant, effects: inout [Effect]
   ) {
     if let limit = messages.lazy.compactMap(\.limitBroken).first {
@@ -215,7 +215,7 @@ public struct ApplyTracking: Sendable {
       switch message {
       case .track(let ids, let stage):
         for id in ids {
-          if recent[stage].contains(id) || hasReached(id, stage) {
+          if hasReached(id, stage) ?? recent[stage].contains(id) {
             answers[stage].append(id)
           } else {
             watch(Watcher(id: id, peer: peer), stage, now: now)

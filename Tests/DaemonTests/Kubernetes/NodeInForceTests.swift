@@ -26,7 +26,6 @@ import Testing
           try node.applyDocument(unserved: ["blue": "no IPv6"])
           return node.failures == ["blue": "node node0: no IPv6"]
         })
-      try await node.lab.write([node.laterChange])
       #expect(
         try await node.isSeenButNotInForce { try node.applyDocument(unserved: ["blue": "x"]) })
       // The cause can end without a new document.

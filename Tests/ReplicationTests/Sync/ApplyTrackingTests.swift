@@ -57,6 +57,18 @@ struct ApplyTrackingTests {
         == [.send(to: ids[0], onlyStored)])
   }
 
+  @Test("an earlier answer is repeated only for a changeset that the state has dropped")
+  func answersAgain() {
+    var member = ApplyTracking(local: ids[1], seed: 2)
+    member.take(.applied(stored: [change], inForce: [change]))
+    #expect(
+      member.take(.messages(question, from: ids[0]), reached: [.stored])
+        == [.send(to: ids[0], onlyStored)])
+    #expect(
+      member.take(.messages(question, from: ids[0]))
+        == [.send(to: ids[0], [.applied([change]), .applied([change], to: .inForce)])])
+  }
+
   @Test("an answer counts once, and open questions are repeated until the deadline")
   func repeats() {
     var origin = origin(waitingFor: [ids[1], ids[2]])
@@ -146,14 +158,14 @@ struct ApplyTrackingTests {
 }
 
 extension ApplyTracking {
-  /// - Parameter reached: the stages that every changeset has reached at this peer.
+  /// - Parameter reached: the stages that every changeset has reached at this peer; `nil`: it holds none.
   @discardableResult
   fileprivate mutating func take(
-    _ input: Input, reached: [ChangeStage] = [], at second: Int = 0
+    _ input: Input, reached: [ChangeStage]? = nil, at second: Int = 0
   ) -> [Effect] {
     var effects: [Effect] = []
     handle(
-      input, hasReached: { reached.contains($1) },
+      input, hasReached: { reached?.contains($1) },
       now: Now(instant: .zero + .seconds(second), wallMilliseconds: 0), effects: &effects)
     return effects
   }
