@@ -11,6 +11,8 @@ actor NodeAcknowledger {
   private let transport: APITransport
   /// What the NodeNetwork says; `nil`: it does not exist.
   private var written: NodeAcknowledgement?
+  /// The names of the slices in the NodeNetwork.
+  private var slices: [String] = []
   /// Oldest first. While Pods come and go, the agent is always a little behind.
   private var pending: [(generation: Int64, digest: String)] = []
 
@@ -30,6 +32,7 @@ actor NodeAcknowledger {
   func expect(_ bytes: [UInt8], from objects: ClusterObjects) {
     written = objects[node].map(NodeAcknowledgement.init)
     guard let network = objects[node] else { return pending = [] }
+    slices = network.spec["slices"]?.array?.compactMap { $0["name"]?.string } ?? []
     let known = written?.generation ?? 0
     pending.append((network.generation, NodeStatus.digest(ofDocument: bytes)))
     pending = pending.suffix(64).filter {
@@ -59,7 +62,10 @@ actor NodeAcknowledger {
     let applied = pending.last { $0.digest == status.document }?.generation ?? written.generation
     // Changes have to wait for an agent that fails on its first document too.
     guard applied != nil || !status.problem.isEmpty else { return nil }
-    let now = NodeAcknowledgement(generation: applied ?? 0, unserved: status.unserved)
+    var now = NodeAcknowledgement(generation: applied ?? 0, unserved: status.unserved)
+    if !status.problem.isEmpty, let newest = pending.last, newest.digest != status.document {
+      for slice in slices { now.unserved[slice] = status.problem }
+    }
     return now == written ? nil : now
   }
 

@@ -45,6 +45,8 @@ import Testing
       try await node.lab.write([node.laterChange])
       #expect(try await node.isSeenButNotInForce(while: fail))
       #expect(
+        await eventually { node.failures["blue"] == "node node0: nft: Operation not supported" })
+      #expect(
         try await eventually {
           try node.applyDocument()
           return try await node.isInForce()
