@@ -110,6 +110,10 @@ public struct Delivery: Sendable {
           missing: Set(old.missing).union(new.missing).sorted())
       }
     }
+    if report.confirmed != nil, report.inForce == nil {
+      session.note(
+        "warning: this peer runs release 0.1.0, which cannot tell whether a change is in force")
+    }
   }
 }
 
