@@ -47,7 +47,7 @@ extension PeerMessage {
     switch self {
     case .membership(let message): message.encodedSize
     case .sync(let message): message.encodedSize
-    case .streamPing, .streamPong: 6
+    case .streamPing, .streamPong, .datagramsLost: 6
     case .introduce(let changesets): changesets.reduce(8) { $0 + $1.encodedSize + 4 }
     case .refused(let reason): 8 + reason.utf8.count
     case .join: 140

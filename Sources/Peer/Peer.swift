@@ -221,7 +221,7 @@ public struct Peer: Sendable {
         decide(request, from: .peer(sender), now: now, effects: &effects)
       case .joinRefused(let token, let reason):
         relayRefusal(token, reason, from: sender, effects: &effects)
-      case .query, .queryReply: break
+      case .datagramsLost, .query, .queryReply: break
       }
     }
     if !progress.isEmpty { follow(.messages(progress, from: sender), now: now, effects: &effects) }

@@ -13,6 +13,8 @@ public enum PeerMessage: Sendable {
   /// stream: the sender cannot open one.
   case streamPing(UInt32)
   case streamPong(UInt32)
+  /// No datagram of the receiver arrives at the sender. The daemon handles it; the core does not.
+  case datagramsLost
   /// "This is who I am": the changesets that prove the sender's admission, from the root's grants
   /// down to its cluster's record. To and from peers that may not know one another yet.
   case introduce([Changeset])

@@ -131,12 +131,25 @@ class Newcomer(unittest.TestCase):
             for peer in peers:
                 peer.node.check(["nft", "delete table inet lose"])
             clusters.eventually(lambda: everybody({"alive"}), 90, "all is as it should be")
+            self.wait_for_datagrams(peers)
 
-            def is_settled():
-                before = peers[2].metric("starling_gossip_streamed_messages_total")
-                time.sleep(2)
-                return peers[2].metric("starling_gossip_streamed_messages_total") == before
-            clusters.eventually(is_settled, 30, "datagrams do again")
+            # The others still receive its datagrams, so only the newcomer can notice this.
+            self.lose(peers[2], "ip saddr 192.0.2.0/24")
+            for ttl, peer in (("3s", peers[0]), ("5s", peers[2])):
+                path.write_text(demo.manifest("abc", ttl=ttl))
+                peer.cli("apply", "-f", path, "--wait", "--yes")
+            peers[2].node.check(["nft", "delete table inet lose"])
+            self.wait_for_datagrams(peers)
+
+    def wait_for_datagrams(self, peers):
+        def streamed():
+            return [peer.metric("starling_gossip_streamed_messages_total") for peer in peers]
+
+        def is_settled():
+            before = streamed()
+            time.sleep(2)
+            return streamed() == before
+        clusters.eventually(is_settled, 30, "no peer uses a stream for its datagrams")
 
     def lose(self, peer, which):
         """Where they arrive: a sender that is refused knows."""

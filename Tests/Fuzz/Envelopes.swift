@@ -10,7 +10,8 @@ import Wire
 enum Envelopes {
   static let all: [[UInt8]] =
     (membership.map(PeerMessage.membership) + sync.map(PeerMessage.sync) + [
-      .streamPing(1), .streamPong(2), .introduce(Samples.changesets), .refused("not admitted"),
+      .streamPing(1), .streamPong(2), .datagramsLost, .introduce(Samples.changesets),
+      .refused("not admitted"),
     ]).map { EnvelopeCodec.encode([$0]) }
 
   private static let id = Samples.peer.nodeID

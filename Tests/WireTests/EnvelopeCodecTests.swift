@@ -67,7 +67,8 @@ import Wire
       .redirect(Redirect(scope: blue, peers: [id], retryMilliseconds: 50)),
     ]
     return membership.map(PeerMessage.membership) + sync.map(PeerMessage.sync) + [
-      .streamPing(1), .streamPong(2), .introduce([sampleChangeset()]), .refused("no"),
+      .streamPing(1), .streamPong(2), .datagramsLost, .introduce([sampleChangeset()]),
+      .refused("no"),
     ]
   }()
 

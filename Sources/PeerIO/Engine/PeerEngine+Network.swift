@@ -196,7 +196,9 @@ extension PeerEngine {
   private func receiveOnStream(
     _ messages: [PeerMessage], from node: NodeID, reply: StreamID? = nil
   ) {
-    bound.value.silence.frame(from: node, now: SystemClock.now.instant)
+    let now = SystemClock.now.instant
+    bound.value.silence.frame(from: node, now: now)
+    for case .datagramsLost in messages { bound.value.silence.lossReported(by: node, now: now) }
     receiveQueries(messages, from: node, isDatagram: false)
     handle(.received(from: node, messages), reply: reply)
   }
@@ -221,10 +223,12 @@ extension PeerEngine {
   /// Beside the datagram, which tells when the way is open again.
   private func sendOnStreamIfSilent(_ messages: [PeerMessage], to node: NodeID) {
     let now = SystemClock.now.instant
-    guard let silence = bound.value.silence.silence(of: node, now: now) else { return }
-    sendFrame(messages, to: node)
+    let silence = bound.value.silence.silence(of: node, now: now)
+    guard silence != nil || bound.value.silence.hasReportedLoss(node, now: now) else { return }
+    sendFrame(silence == nil ? messages : messages + [.datagramsLost], to: node)
     metrics.streamed(messages.count)
-    guard silence >= DatagramSilence.patience, now >= bound.value.nextSilenceWarning else { return }
+    guard let silence, silence >= DatagramSilence.patience, now >= bound.value.nextSilenceWarning
+    else { return }
     bound.value.nextSilenceWarning = now + .seconds(60)
     let cluster = cluster(of: node)
     let addresses = addresses(of: node).joined(separator: ",")

@@ -3,6 +3,9 @@ internal import Base
 /// Members whose frames arrive while their datagrams do not, as where a firewall or a load balancer lets
 /// TCP through alone. What would be a datagram goes to such a member over its stream as well: peers work,
 /// if slower, until an admin opens the port.
+///
+/// If the firewall blocks one direction, only the receiver can notice. It says so in its frames (`datagramsLost`), and
+/// the sender uses the stream too.
 struct DatagramSilence {
   /// How long a datagram, or a frame, counts as lately.
   static let patience: Duration = .seconds(5)
@@ -12,6 +15,8 @@ struct DatagramSilence {
     var frame: Instant?
     /// The first frame since datagrams came lately.
     var since: Instant = .zero
+    /// When it last said that this peer's datagrams do not arrive.
+    var report: Instant?
   }
 
   private var members: [NodeID: Member] = [:]
@@ -24,6 +29,15 @@ struct DatagramSilence {
 
   mutating func datagram(from node: NodeID, now: Instant) {
     members[node, default: Member()].datagram = now
+  }
+
+  mutating func lossReported(by node: NodeID, now: Instant) {
+    members[node, default: Member()].report = now
+  }
+
+  /// Whether it said lately that this peer's datagrams do not arrive.
+  func hasReportedLoss(_ node: NodeID, now: Instant) -> Bool {
+    members[node]?.report.map { now - $0 < Self.patience } ?? false
   }
 
   mutating func retain(_ isMember: (NodeID) -> Bool) {

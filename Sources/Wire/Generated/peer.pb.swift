@@ -340,6 +340,15 @@ nonisolated struct ProtoPeerMessage: Sendable {
     set {kind = .queryReply(newValue)}
   }
 
+  /// Streams only: no datagram of the receiver arrives at the sender. The value is true.
+  var datagramsLost: Bool {
+    get {
+      if case .datagramsLost(let v)? = kind {return v}
+      return false
+    }
+    set {kind = .datagramsLost(newValue)}
+  }
+
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
   nonisolated enum OneOf_Kind: Equatable, Sendable {
@@ -384,6 +393,8 @@ nonisolated struct ProtoPeerMessage: Sendable {
     /// Diagnosis.
     case query(ProtoQuery)
     case queryReply(ProtoQuery)
+    /// Streams only: no datagram of the receiver arrives at the sender. The value is true.
+    case datagramsLost(Bool)
 
   }
 
@@ -990,7 +1001,7 @@ nonisolated extension ProtoEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension ProtoPeerMessage: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = _protobuf_package + ".PeerMessage"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}ping\0\u{1}ack\0\u{3}probe_request\0\u{3}relayed_ack\0\u{1}nack\0\u{1}evidence\0\u{3}sync_request\0\u{3}sync_summary\0\u{3}sync_want\0\u{3}sync_records\0\u{3}sync_redirect\0\u{1}push\0\u{1}announce\0\u{1}graft\0\u{1}prune\0\u{1}track\0\u{1}applied\0\u{1}digests\0\u{3}symbols_request\0\u{1}symbols\0\u{3}ranges_request\0\u{1}ranges\0\u{1}have\0\u{1}want\0\u{1}delivery\0\u{1}redirect\0\u{3}stream_ping\0\u{3}stream_pong\0\u{1}introduce\0\u{1}refused\0\u{1}join\0\u{3}join_refused\0\u{3}track_in_force\0\u{3}in_force\0\u{1}query\0\u{3}query_reply\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}ping\0\u{1}ack\0\u{3}probe_request\0\u{3}relayed_ack\0\u{1}nack\0\u{1}evidence\0\u{3}sync_request\0\u{3}sync_summary\0\u{3}sync_want\0\u{3}sync_records\0\u{3}sync_redirect\0\u{1}push\0\u{1}announce\0\u{1}graft\0\u{1}prune\0\u{1}track\0\u{1}applied\0\u{1}digests\0\u{3}symbols_request\0\u{1}symbols\0\u{3}ranges_request\0\u{1}ranges\0\u{1}have\0\u{1}want\0\u{1}delivery\0\u{1}redirect\0\u{3}stream_ping\0\u{3}stream_pong\0\u{1}introduce\0\u{1}refused\0\u{1}join\0\u{3}join_refused\0\u{3}track_in_force\0\u{3}in_force\0\u{1}query\0\u{3}query_reply\0\u{3}datagrams_lost\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1401,6 +1412,14 @@ nonisolated extension ProtoPeerMessage: SwiftProtobuf.Message, SwiftProtobuf._Me
           self.kind = .queryReply(v)
         }
       }()
+      case 37: try {
+        var v: Bool?
+        try decoder.decodeSingularBoolField(value: &v)
+        if let v = v {
+          if self.kind != nil {try decoder.handleConflictingOneOf()}
+          self.kind = .datagramsLost(v)
+        }
+      }()
       default: break
       }
     }
@@ -1555,6 +1574,10 @@ nonisolated extension ProtoPeerMessage: SwiftProtobuf.Message, SwiftProtobuf._Me
     case .queryReply?: try {
       guard case .queryReply(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 36)
+    }()
+    case .datagramsLost?: try {
+      guard case .datagramsLost(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularBoolField(value: v, fieldNumber: 37)
     }()
     case nil: break
     }

@@ -37,6 +37,7 @@ public enum EnvelopeCodec {
     case nil: return nil
     case .streamPing(let nonce): return .streamPing(nonce)
     case .streamPong(let nonce): return .streamPong(nonce)
+    case .datagramsLost: return .datagramsLost
     case .introduce(let batch):
       return .introduce(
         try changesets(batch.changesets, limit: PeerMessage.introductionLimit, crypto: crypto))
@@ -65,6 +66,7 @@ public enum EnvelopeCodec {
     case .sync(let message): out.kind = kind(message)
     case .streamPing(let nonce): out.streamPing = nonce
     case .streamPong(let nonce): out.streamPong = nonce
+    case .datagramsLost: out.datagramsLost = true
     case .introduce(let changesets): out.introduce.changesets = changesets.map(ChangesetCodec.proto)
     case .refused(let reason): out.refused = reason
     case .join(let request): out.join = request.proto

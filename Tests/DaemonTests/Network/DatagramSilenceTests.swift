@@ -20,6 +20,14 @@ import Testing
     #expect(!silence.isSilent(node, now: at(10_100)))
   }
 
+  @Test func aReportOfLossCountsForFiveSeconds() {
+    var silence = DatagramSilence()
+    silence.lossReported(by: node, now: at(1_000))
+    silence.datagram(from: node, now: at(2_000))
+    #expect(silence.hasReportedLoss(node, now: at(5_999)))
+    #expect(!silence.hasReportedLoss(node, now: at(6_000)))
+  }
+
   @Test func framesWithoutDatagramsAreSilenceUntilADatagramComes() {
     var silence = DatagramSilence()
     silence.frame(from: node, now: at(1_000))
