@@ -29,7 +29,8 @@ import Testing
     #expect(
       try await eventually {
         let imported = try await lab.get(.serviceImports, service, in: 1)
-        return imported?.spec["ips"]?.array?.count == 1
+        // The status is a write of its own. A peer without state needs it to answer the name.
+        return imported?.spec["ips"]?.array?.count == 1 && imported?.status["clusters"] != nil
       })
   }
 
@@ -37,10 +38,6 @@ import Testing
   func aStandbyAnswersWithoutAnyPeer(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
       try await exportFromFirst("web", lab)
-      #expect(
-        try await eventually {
-          try await lab.get(.serviceImports, "web", in: 1)?.status["clusters"] != nil
-        })
       let expected = try GatewayWires.resolve(name("web", lab), at: lab.clusters[1].dns)
       try #require(expected.count == 1)
       await lab.leave()
