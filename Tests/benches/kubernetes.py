@@ -192,6 +192,8 @@ def scale(lab, everyone, options, say):
     """Many exports; what the peers hold, how fast a change still is, what an idle minute asks."""
     origin, others = everyone[0], everyone[1:]
     each = options.endpoints_each
+    # The default quota has no room for the later exports, nor for those of other scenarios.
+    lab.apply_slice(exports={"servicesPerCluster": options.exports + 500})
     for number in range(options.exports):
         origin.service(f"many-{number}", [pod(number * each + index) for index in range(each)])
     before = [requests(c) for c in everyone]

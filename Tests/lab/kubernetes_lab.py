@@ -248,12 +248,7 @@ class KubernetesLab(clusters.Lab):
             cluster.wait_joined()
             seeds += ["--seed", f"{cluster.address}:{cluster.gossip_port}"]
         self.gather()
-        path = self.directory / "slice.yaml"
-        members = [{"cluster": name, "namespaces": [NAMESPACE]} for name in self.clusters]
-        path.write_text(json.dumps({
-            "apiVersion": "starling.dev/v1alpha1", "kind": "Slice", "metadata": {"name": SLICE},
-            "spec": {"cidr": "10.11.0.0/16", "maxClusters": 4, "members": members}}))
-        next(iter(self.clusters.values())).cli("apply", "-f", path, "--yes", "--wait")
+        self.apply_slice()
         if self.coredns:
             for cluster in self.clusters.values():
                 cluster.start_coredns()
@@ -263,6 +258,15 @@ class KubernetesLab(clusters.Lab):
                 cluster.resolve(f"none.{NAMESPACE}.svc.clusterset.local")[0] == "NXDOMAIN"
                 for cluster in self.clusters.values()), 60, "all peers are synced", interval=0.1)
         return list(self.clusters.values())
+
+    def apply_slice(self, **spec):
+        """Applies the slice that spans all clusters, with these further fields."""
+        path = self.directory / "slice.yaml"
+        members = [{"cluster": name, "namespaces": [NAMESPACE]} for name in self.clusters]
+        path.write_text(json.dumps({
+            "apiVersion": "starling.dev/v1alpha1", "kind": "Slice", "metadata": {"name": SLICE},
+            "spec": {"cidr": "10.11.0.0/16", "maxClusters": 4, "members": members, **spec}}))
+        next(iter(self.clusters.values())).cli("apply", "-f", path, "--yes", "--wait")
 
     def gather(self):
         clusters.eventually(
