@@ -26,8 +26,11 @@ import Testing
           try node.applyDocument(unserved: ["blue": "no IPv6"])
           return node.failures == ["blue": "node node0: no IPv6"]
         })
-      #expect(
-        try await node.isSeenButNotInForce { try node.applyDocument(unserved: ["blue": "x"]) })
+      // Neither the earlier change is in force, nor one that arrives now.
+      let leaveOut = { try node.applyDocument(unserved: ["blue": "no IPv6"]) }
+      #expect(try await node.isSeenButNotInForce(while: leaveOut))
+      try await node.lab.write([node.laterChange])
+      #expect(try await node.isSeenButNotInForce(while: leaveOut))
       // The cause can end without a new document.
       #expect(
         try await eventually {
