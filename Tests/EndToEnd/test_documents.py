@@ -6,7 +6,8 @@ import unittest
 
 import yaml
 
-from lab import clusters, fields, reference, version
+from artifacts import version
+from lab import clusters, fields, reference
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 

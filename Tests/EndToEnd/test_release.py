@@ -11,7 +11,7 @@ import tempfile
 import unittest
 import unittest.mock
 
-from lab import debian, image_index, release
+from artifacts import debian, image_index, release
 
 EPOCH = 1_700_000_000
 

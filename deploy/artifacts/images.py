@@ -15,8 +15,6 @@ import tarfile
 import tempfile
 import urllib.parse
 
-from . import clusters
-
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -96,6 +94,11 @@ def run(command, what, **options):
         raise Failure("\n  ".join(
             [f"{what}: {command[0]} gave {done.returncode}"] + (errors or lines)[-8:]))
     return done.stdout
+
+
+def binaries() -> pathlib.Path:
+    """The folder of the programs: STARLING_BIN, or the release build."""
+    return pathlib.Path(os.environ.get("STARLING_BIN") or ROOT / ".build" / "release").resolve()
 
 
 def commit():
@@ -257,7 +260,7 @@ def strip(source, target):
 def programs(image, folder):
     root = folder / "programs"
     for name in image.programs:
-        source = clusters.binaries() / name
+        source = binaries() / name
         target = root / "usr/bin" / name
         target.parent.mkdir(parents=True, exist_ok=True)
         strip(source, target)
@@ -414,7 +417,7 @@ def suite():
 
 
 def version():
-    program = clusters.binaries() / "starling"
+    program = binaries() / "starling"
     if not program.is_file():
         raise Failure(f"{program} is missing: run deploy/build, or set STARLING_BIN")
     return run([program, "--version"], "starling").strip()

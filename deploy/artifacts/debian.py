@@ -40,7 +40,7 @@ def build(out, architecture, version, maintainer, epoch):
         for folder in ("DEBIAN", "usr/bin", "usr/lib/systemd/system", "usr/share/doc/starling"):
             (root / folder).mkdir(parents=True)
         program = root / "usr/bin/starling"
-        images.strip(images.clusters.binaries() / "starling", program)
+        images.strip(images.binaries() / "starling", program)
         (root / "usr/bin/starlingd").symlink_to("starling")
         shutil.copy(images.ROOT / "LICENSE", root / "usr/share/doc/starling/copyright")
         for path in FILES.iterdir():

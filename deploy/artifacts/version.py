@@ -1,4 +1,4 @@
-"""The version stands in StarlingVersion.swift. `python3 -m lab.version` (from Tests/) writes it into the manifests."""
+"""The version stands in StarlingVersion.swift. `python3 -m artifacts.version` (from deploy/) writes it into the manifests."""
 
 import pathlib
 import re

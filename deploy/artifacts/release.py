@@ -60,7 +60,7 @@ def programs(out, architecture, release, epoch):
             for program in image.programs:
                 files[f"{name}/{program}"] = pathlib.Path(temporary) / program
                 built = "starling-static" if program == "starling" else program
-                images.strip(images.clusters.binaries() / built, files[f"{name}/{program}"])
+                images.strip(images.binaries() / built, files[f"{name}/{program}"])
             files |= {f"{name}/{link}": f"-> {image.programs[0]}" for link in image.links}
         pack(out / f"{name}.tar.gz", files, epoch)
 
@@ -108,12 +108,12 @@ def make(out, chosen):
     revision, epoch = images.commit()
     if revision.endswith("-dirty"):
         raise images.Failure("files were changed: commit them first, so that others can make the same release")
-    if not (images.clusters.binaries() / "starling-static").exists():
+    if not (images.binaries() / "starling-static").exists():
         raise images.Failure("STARLING_BIN has no starling-static: unset it, so that deploy/release builds the programs")
     architecture = images.ARCHITECTURES[platform.machine()]
     release = version.current()
     made = images.run(
-        [sys.executable, "-m", "lab.images", "--out", out, "--tag", release, "--json"], "images")
+        [sys.executable, "-m", "artifacts.images", "--out", out, "--tag", release, "--json"], "images")
     contents = {line["image"]: line["packages"] for line in map(json.loads, made.splitlines())}
     programs(out, architecture, release, epoch)
     debian.build(out, architecture, release, chosen["maintainer"], epoch)

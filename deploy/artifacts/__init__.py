@@ -1,0 +1,3 @@
+"""What users download: images, archives, the Debian package, and their bill of materials.
+
+`deploy/images` and `deploy/release` run it. Needs nothing but Python's standard library."""
