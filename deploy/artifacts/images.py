@@ -1,7 +1,7 @@
-"""deploy/images [--tag TAG] [--out DIR] [--mirror URL] [--suite SUITE] [--json]"""
+"""deploy/images [--tag TAG] [--out DIR] [--mirror URL] [--suite SUITE] [--fast] [--json]"""
 
 import argparse
-import gzip
+import concurrent.futures
 import hashlib
 import json
 import os
@@ -14,6 +14,8 @@ import sys
 import tarfile
 import tempfile
 import urllib.parse
+
+from . import image_layout
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
@@ -309,50 +311,19 @@ def layer(root, target, epoch):
     return target
 
 
-def assemble(image, folder, layers, tag, epoch, labels):
+def assemble(image, folder, layers, epoch, labels, fast):
     """An OCI layout with one image."""
     layout = folder / "layout"
-    at = f"{layout}:{tag}"
-    created = rfc3339(epoch)
-    run(["umoci", "init", "--layout", layout], image.name)
-    run(["umoci", "new", "--image", at], image.name)
-    for archive, what in layers:
-        run(["umoci", "raw", "add-layer", "--image", at, "--history.created", created,
-             "--history.author", "", "--history.created_by", what, archive], image.name)
-    config = ["umoci", "config", "--image", at, "--no-history", "--created", created,
-              "--os", "linux", "--architecture", ARCHITECTURES[platform.machine()],
-              "--config.user", str(image.user), "--config.workingdir", "/",
-              "--config.env", f"PATH={PATH}", "--config.cmd", (image.links or image.programs)[0]]
-    for key, value in sorted(labels.items()):
-        config += ["--config.label", f"org.opencontainers.image.{key}={value}"]
-    run(config, image.name)
-    run(["umoci", "gc", "--layout", layout], image.name)
+    settings = {
+        "User": str(image.user), "WorkingDir": "/", "Env": [f"PATH={PATH}"],
+        "Cmd": (image.links or image.programs)[:1],
+        "Labels": {f"org.opencontainers.image.{key}": value for key, value in labels.items()}}
+    image_layout.write(layout, layers, ARCHITECTURES[platform.machine()], settings, rfc3339(epoch), fast)
     return layout
 
 
 def read(layout, digest):
     return json.loads((layout / "blobs" / digest.replace(":", "/")).read_text())
-
-
-def store(layout, content):
-    digest = hashlib.sha256(content).hexdigest()
-    (layout / "blobs/sha256" / digest).write_bytes(content)
-    return {"digest": f"sha256:{digest}", "size": len(content)}
-
-
-def recompress(layout, entry):
-    """umoci knows only gzip. Layers are a quarter smaller with zstd, which containerd reads since 1.5."""
-    def take(descriptor):
-        path = layout / "blobs" / descriptor["digest"].replace(":", "/")
-        content = path.read_bytes()
-        path.unlink()
-        return content
-    manifest = json.loads(take(entry))
-    for descriptor in manifest["layers"]:
-        packed = subprocess.run(
-            ["zstd", "-17", "--long=25"], input=gzip.decompress(take(descriptor)), stdout=subprocess.PIPE, check=True)
-        descriptor.update(store(layout, packed.stdout), mediaType="application/vnd.oci.image.layer.v1.tar+zstd")
-    entry.update(store(layout, json.dumps(manifest, sort_keys=True).encode()))
 
 
 def pack(image, layout, tag, target, epoch):
@@ -364,7 +335,6 @@ def pack(image, layout, tag, target, epoch):
         "io.containerd.image.name": f"docker.io/library/{name}",
         "org.opencontainers.image.ref.name": tag,
     }
-    recompress(layout, entry)
     manifest = read(layout, entry["digest"])
     blob = lambda descriptor: "blobs/" + descriptor["digest"].replace(":", "/")
     (layout / "index.json").write_text(json.dumps(index, sort_keys=True))
@@ -394,8 +364,8 @@ def build(image, options, epoch, labels):
         ]
         check(image, folder, [archive for archive, _ in layers])
         layout = assemble(
-            image, folder, layers, options.tag, epoch,
-            dict(labels, title=image.name, description=image.about))
+            image, folder, layers, epoch,
+            dict(labels, title=image.name, description=image.about), options.fast)
         target = options.out / f"{image.name}.tar"
         digest, compressed = pack(image, layout, options.tag, target, epoch)
         unpacked = sum(archive.stat().st_size for archive, _ in layers)
@@ -434,6 +404,7 @@ def main():
         "the same digests again years later")
     parser.add_argument("--suite", help="of the distribution; default: this machine's, which the "
                         "programs are linked with")
+    parser.add_argument("--fast", action="store_true", help="the same files in larger archives, for tests")
     parser.add_argument("--json", action="store_true", help="one JSON object a line")
     options = parser.parse_args()
     try:
@@ -452,15 +423,16 @@ def main():
             "version": release, "revision": revision, "created": rfc3339(epoch),
             "licenses": "Apache-2.0", "vendor": "Starling",
         }
-        for image in IMAGES:
-            made = build(image, options, epoch, labels)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            built = list(pool.map(lambda image: build(image, options, epoch, labels), IMAGES))
+        for made in built:
             if options.json:
                 print(json.dumps(made), flush=True)
             else:
                 print(f"{made['image']}\n  {made['file']}\n  {made['digest']}\n  "
                       f"{made['compressedBytes'] / 1e6:.1f} MB to pull, "
                       f"{made['unpackedBytes'] / 1e6:.1f} MB unpacked", flush=True)
-    except (Failure, OSError, subprocess.TimeoutExpired) as error:
+    except (Failure, OSError, subprocess.SubprocessError) as error:
         print(f"deploy/images: {error}", file=sys.stderr)
         return 1
     return 0
