@@ -5,7 +5,7 @@ import pathlib
 import shutil
 import tempfile
 
-from . import images
+from . import images, ipsec_mb, notices
 
 FILES = images.ROOT / "deploy" / "debian"
 SCRIPTS = ["postinst", "prerm", "postrm"]
@@ -42,7 +42,7 @@ def build(out, architecture, version, maintainer, epoch):
         program = root / "usr/bin/starling"
         images.strip(images.binaries() / "starling", program)
         (root / "usr/bin/starlingd").symlink_to("starling")
-        shutil.copy(images.ROOT / "LICENSE", root / "usr/share/doc/starling/copyright")
+        notices.install(root, [images.binaries() / "starling"])
         for path in FILES.iterdir():
             folder = (
                 "DEBIAN" if path.name in SCRIPTS else "usr/lib/systemd/system" if path.suffix == ".service"
@@ -51,7 +51,7 @@ def build(out, architecture, version, maintainer, epoch):
         size = sum(path.stat().st_size for path in root.rglob("*") if path.is_file()) // 1024
         (root / "DEBIAN/control").write_text(CONTROL.format(
             version=version, architecture=architecture, maintainer=maintainer, size=size,
-            depends=depends(program), recommends="".join(f"Recommends: {name}\n" for name in images.CIPHERS)))
+            depends=depends(program), recommends=ipsec_mb.recommends()))
         for path in [root, *root.rglob("*")]:
             if not path.is_symlink():
                 runs = path.is_dir() or path.parent.name == "bin" or path.name in SCRIPTS

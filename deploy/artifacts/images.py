@@ -2,6 +2,7 @@
 
 import argparse
 import concurrent.futures
+import dataclasses
 import hashlib
 import json
 import os
@@ -13,11 +14,10 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-import urllib.parse
 
-from . import image_layout
+from . import image_layout, image_packages, ipsec_mb, notices
+from .commands import ROOT, Failure, run
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 # Peers do not run as root: this is the user that peer.yaml names.
@@ -28,24 +28,26 @@ LEFT_OUT = [
     "/usr/lib/ssl/misc/*", "/usr/lib/*/engines-3/*", "/usr/lib/*/ossl-modules/*", "/etc/alternatives*",
     "/etc/cron*", "/etc/logrotate.d*",
 ]
-STAYS = ["/usr/share/doc/*/copyright", "/usr/share/ca-certificates/*", "/usr/share/iproute2/*"]
+STAYS = [
+    "/usr/share/doc/*/copyright", "/usr/share/common-licenses/*", "/usr/share/ca-certificates/*",
+    "/usr/share/iproute2/*",
+]
 # What mmdebstrap leaves of its own work and of this machine.
 NOT_OURS = [
     "packages",
     "dev", "proc", "sys", "etc/apt", "etc/dpkg", "etc/resolv.conf", "etc/hostname", "etc/fstab",
     "etc/debconf.conf", "etc/machine-id", "var/cache", "var/lib/apt", "var/lib/dpkg", "var/log",
 ]
-# Seals packets of the gateway tunnel; OpenSSL does without this package.
-CIPHERS = ["libipsec-mb1"] if platform.machine() == "x86_64" else []
+# What base-files has for a system that users log in to.
+NOT_OURS += [
+    "boot", "home", "etc/host.conf", "etc/issue", "etc/issue.net", "etc/profile.d", "etc/skel", "etc/update-motd.d",
+    "usr/games", "usr/src", "var/backups", "var/lib/misc", "var/local", "var/lock", "var/run", "var/spool",
+]
 # The program `starling` does what its name says.
 NAMES = ["starlingd", "starling-gateway", "starling-node-feed"]
 # In the image of nodes, beside ip and nft. The shell is not busybox's, whose own ip would come before ip.
 TOOLS = "cat cp cut date df echo env grep head kill ls mkdir mv ping ps pwd rm sed sleep sort tail "
 TOOLS += "test tr wc"
-
-
-class Failure(Exception):
-    pass
 
 
 class Image:
@@ -67,7 +69,7 @@ class Image:
 IMAGES = [
     Image(
         "starling", "The peer, its command line, the gateway, and what feeds node agents",
-        ["ca-certificates"] + CIPHERS, [], ["starling"], NAMES, USER,
+        ["ca-certificates"], [], ["starling"], NAMES, USER,
         [["starlingd", "--version"], ["starling", "--version"], ["starling-gateway", "--help"],
          ["starling-node-feed", "--help"]]),
     Image(
@@ -81,21 +83,6 @@ IMAGES = [
          # nft knows protocols by name from there alone.
          ["grep", "-q", "^ipv6-icmp", "/etc/protocols"]]),
 ]
-
-
-def run(command, what, **options):
-    options.setdefault("stdout", subprocess.PIPE)
-    try:
-        done = subprocess.run(
-            [str(word) for word in command], stderr=subprocess.PIPE, text=True, **options)
-    except FileNotFoundError as error:
-        raise Failure(f"{what}: {error.filename} is not installed") from error
-    if done.returncode:
-        lines = (done.stderr or done.stdout or "").strip().splitlines()
-        errors = [line for line in lines if re.match(r"(E|Err):", line)]
-        raise Failure("\n  ".join(
-            [f"{what}: {command[0]} gave {done.returncode}"] + (errors or lines)[-8:]))
-    return done.stdout
 
 
 def binaries() -> pathlib.Path:
@@ -134,12 +121,12 @@ def libraries(program):
 def base(image, suite, mirror, folder, epoch):
     """The packages of the distribution, as files: neither apt nor dpkg is among them."""
     archive = folder / "packages.tar"
-    command = ["mmdebstrap", "--variant=extract", f"--include={','.join(image.packages)}",
+    command = ["mmdebstrap", "--variant=extract", f"--include={','.join(image.packages + image_packages.SYSTEM)}",
                "--setup-hook=/usr/share/mmdebstrap/hooks/merged-usr/setup00.sh"]
     command += [f"--dpkgopt=path-exclude={path}" for path in LEFT_OUT]
     stays = STAYS + [f"{folder}/{name}" for name in image.kept for folder in ("/usr/bin", "/usr/sbin")]
     command += [f"--dpkgopt=path-include={path}" for path in stays]
-    command.append('--extract-hook=ls "$1/var/cache/apt/archives" >"$1/packages"')
+    command.append(f"--extract-hook={image_packages.HOOK}")
     run(
         command + [suite, str(archive)] + ([mirror] if mirror else []),
         f"{image.name}: the packages {' '.join(image.packages)} of {suite}",
@@ -152,14 +139,13 @@ def base(image, suite, mirror, folder, epoch):
             if not any(
                 re.match(rf"(\./)?{re.escape(path)}(/|$)", member.name) for path in NOT_OURS)]
         tar.extractall(root, members=kept)
-        # apt writes the colon of a version as %3a.
-        names = urllib.parse.unquote(tar.extractfile("./packages").read().decode())
-        image.versions = dict(re.findall(r"^([^_\s]+)_([^_]+)_\w+\.deb$", names, re.M))
+        controls = image_packages.controls(tar)
     archive.unlink()
     (root / "proc").mkdir(exist_ok=True)
     if image.kept:
         prune(image, root)
     settle(root)
+    image.contents = image_packages.record(root, controls)
     return root
 
 
@@ -187,7 +173,7 @@ def leads(root, path):
 def prune(image, root):
     """Packages bring more than the image is for: a container with rights has little else in it."""
     loader = next(root.glob("lib*/ld-linux*.so.*"))
-    wanted = set(leads(root, loader))
+    wanted = {*leads(root, loader), root / image_packages.OS_RELEASE}
     for name in image.kept:
         programs = [
             folder / name for folder in (root / "usr/bin", root / "usr/sbin")
@@ -268,6 +254,7 @@ def programs(image, folder):
         strip(source, target)
     for name in image.links:
         (root / "usr/bin" / name).symlink_to(image.programs[0])
+    notices.install(root, [binaries() / name for name in image.programs])
     if image.user:
         (root / "var/lib/starling").mkdir(parents=True)
     return root
@@ -353,6 +340,8 @@ def build(image, options, epoch, labels):
     with tempfile.TemporaryDirectory(prefix="starling-image.") as temporary:
         folder = pathlib.Path(temporary)
         ours = programs(image, folder)
+        if "starling-gateway" in image.links:
+            image.packages += ipsec_mb.packages()
         image.packages += [
             name for program in image.programs for name in libraries(ours / "usr/bin" / program)
             if name not in image.packages]
@@ -372,7 +361,8 @@ def build(image, options, epoch, labels):
     return {
         "image": f"{image.name}:{options.tag}", "file": str(target), "digest": digest,
         "archive": hashlib.sha256(target.read_bytes()).hexdigest(),
-        "compressedBytes": compressed, "unpackedBytes": unpacked, "packages": image.versions,
+        "compressedBytes": compressed, "unpackedBytes": unpacked,
+        "packages": [dataclasses.asdict(package) for package in image.contents],
     }
 
 
