@@ -4,10 +4,8 @@ import hashlib
 import json
 import re
 
-from . import images
-
-# The programs of nodes carry the C library.
-LINKED = ["libc6-dev"]
+from . import distribution
+from .component import Component
 
 
 def package(name, version, location="NOASSERTION", purl=""):
@@ -20,25 +18,34 @@ def package(name, version, location="NOASSERTION", purl=""):
     return entry
 
 
-def of_materials(release, revision, created, download, image_packages):
-    """- Parameter image_packages: versions by package, by image."""
+def described(component: Component) -> dict[str, object]:
+    entry: dict[str, object] = package(
+        component.name, component.version, component.location or "NOASSERTION", component.purl)
+    if component.comment:
+        entry["comment"] = component.comment
+        # Two packages can carry the same version of a library.
+        entry["SPDXID"] = f"{entry['SPDXID']}-{hashlib.sha256(component.comment.encode()).hexdigest()[:8]}"
+    if component.sources:
+        # Trivy takes the source package from these words (pkg/sbom/spdx/unmarshal.go).
+        entry["sourceInfo"] = "built package from: " + component.sources[0].replace("=", " ")
+    return entry
+
+
+def systems(components: list[Component]) -> list[dict[str, object]]:
+    """Trivy looks up a distribution's packages only if it finds the system, by this ID (pkg/sbom/spdx/unmarshal.go)."""
+    found = {pair for component in components for pair in re.findall(r"distro=(\w+)-([^&]+)", component.purl)}
+    return [
+        package(name, version) | {
+            "SPDXID": f"SPDXRef-OperatingSystem-{name}-{version}", "primaryPackagePurpose": "OPERATING-SYSTEM"}
+        for name, version in sorted(found)]
+
+
+def of_materials(release, revision, created, download, linked, bundled):
+    """- Parameters: the components that are `linked` into the programs, and those that are `bundled` in the images."""
     starling = package("starling", release, download)
-    pins = json.loads((images.ROOT / "Package.resolved").read_text())["pins"]
-    parts = {"CONTAINS": [], "STATIC_LINK": []}
-    for pin in pins:
-        place, state = pin["location"].removesuffix(".git"), pin["state"]
-        number = state.get("version", state["revision"])
-        parts["STATIC_LINK"].append(package(
-            pin["identity"], number, f"git+{place}@{state['revision']}",
-            f"pkg:swift/{place.removeprefix('https://')}@{number}"))
-    toolchain = images.run(["swiftc", "--version"], "swiftc")
-    parts["STATIC_LINK"].append(package("swift", re.search(r"Swift version (\S+)", toolchain)[1]))
-    installed = images.run(
-        ["dpkg-query", "--show", "--showformat=${source:Package} ${source:Version}\\n", *LINKED], "C libraries")
-    debian = {tuple(line.split()) for line in installed.splitlines()}
-    parts["STATIC_LINK"] += [package(name, number, purl=f"pkg:deb/debian/{name}@{number}") for name, number in sorted(debian)]
-    bundled = {item for packages in image_packages.values() for item in packages.items()}
-    parts["CONTAINS"] += [package(name, number, purl=f"pkg:deb/debian/{name}@{number}") for name, number in sorted(bundled)]
+    bundled = [*bundled, *(inner for outer in bundled for inner in distribution.carried(outer))]
+    parts = {"CONTAINS": list(map(described, sorted(bundled))), "STATIC_LINK": list(map(described, sorted(linked)))}
+    parts["CONTAINS"] += systems([*linked, *bundled])
     packages = {entry["SPDXID"]: entry for entry in [starling] + parts["STATIC_LINK"] + parts["CONTAINS"]}
     relationships = [{"spdxElementId": "SPDXRef-DOCUMENT", "relationshipType": "DESCRIBES",
                       "relatedSpdxElement": starling["SPDXID"]}]

@@ -9,7 +9,7 @@ INDEX = "application/vnd.oci.image.index.v1+json"
 
 
 def join(archives, target, epoch):
-    """Writes an OCI layout whose only entry is an index (OCI image-spec, image-index.md)."""
+    """Writes an OCI layout whose only entry is an index (OCI image-spec, image-index.md), and gives its digest."""
     files, manifests, names = {}, [], set()
     for archive in archives:
         with tarfile.open(archive) as tar:
@@ -38,3 +38,4 @@ def join(archives, target, epoch):
             member = tarfile.TarInfo(name)
             member.size, member.mtime = len(content), epoch
             tar.addfile(member, io.BytesIO(content))
+    return f"sha256:{digest}"
