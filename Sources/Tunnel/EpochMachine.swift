@@ -1,7 +1,8 @@
 internal import Base
 
 /// The epochs of one session: when the next one is proposed, which keys are installed when, and
-/// when the old ones go, so that no packet is lost by a rekey (`tunnel.md`, epoch rekey).
+/// when the old ones go, so that no packet is lost by a rekey: a side sends with a key only after
+/// the other side can receive with it.
 ///
 /// Receive keys are {e−1, e, e+1}. The session's initiator proposes; the responder installs receive
 /// e+1 and accepts; the initiator installs receive e+1, then sends with it; the responder follows at

@@ -1,7 +1,8 @@
 internal import Base
 
-/// Whether a segment continues another one in every field that merging would otherwise lose
-/// (`tunnel.md`: TOS, TTL, DF, options, ECN). Both have the same layout, checked before.
+/// Whether a segment continues another one in every field that merging would otherwise lose:
+/// a merged packet has one header, so TOS, TTL, DF, options and ECN have to be equal. Both have the
+/// same layout, checked before.
 enum HeaderComparison {
   static func sameFlow(
     _ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer, _ layout: TransportLayout

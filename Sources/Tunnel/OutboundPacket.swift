@@ -4,7 +4,8 @@ internal import Base
 /// kernel's stack handles 64 KiB at a time.
 ///
 /// A checksum that is still to be made travels as a flag of the authenticated header where the
-/// packet is well-formed TCP or UDP (`tunnel.md`, data path); anywhere else it is completed here.
+/// packet is well-formed TCP or UDP, because only there can the receiver find the checksum's place
+/// and seed without trusting the sender; anywhere else it is completed here.
 ///
 /// Unchecked: it points into a buffer of the one thread that reads the device. It is `Sendable` only so
 /// that it may be used while that thread holds a lock.

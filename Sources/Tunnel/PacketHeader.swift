@@ -11,7 +11,8 @@ public enum PacketKind: UInt8, Sendable {
   case relay = 4
 }
 
-/// The 16 authenticated bytes in front of a data or session packet (`tunnel.md`, wire format).
+/// The 16 authenticated bytes in front of a data or session packet. They are not encrypted, because
+/// the receiver selects the key and the replay window by them. `docs/protocol.md` has the layout.
 public struct PacketHeader: Hashable, Sendable {
   public static let size = 16
   public static let tagSize = 16

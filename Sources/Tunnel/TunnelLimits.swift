@@ -50,7 +50,8 @@ public enum TunnelLimits {
   /// Payload of the segments that packets are cut into or merged from: below this a 64 KiB packet
   /// would be thousands of them.
   public static let leastSegment = 32
-  /// Packets under one key: asks for the next epoch, and stops (`tunnel.md`).
+  /// Packets under one key: the soft limit asks for the next epoch. At the hard one, twice as high to
+  /// leave time for the rekey, packets are dropped rather than sealed with that key.
   public static let softPackets: UInt64 = 1 << 27
   public static let hardPackets: UInt64 = 1 << 28
   /// AES blocks under one key. 2^34.5 blocks keep the advantage of a distinguisher below 2^-57
@@ -61,7 +62,8 @@ public enum TunnelLimits {
   public static let epochs: UInt64 = 60_000
 }
 
-/// Times of the tunnel; the defaults are those of `tunnel.md`.
+/// Times of the tunnel. With the defaults, a dead gateway is noticed within a second, and a rekey has
+/// about a minute to succeed before its keys stop.
 public struct TunnelTiming: Sendable {
   public var probeInterval: Duration = .milliseconds(300)
   /// The time between probes while an answer is missing. These probes come faster, so that one lost packet in ten does
