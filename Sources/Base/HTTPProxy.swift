@@ -46,6 +46,9 @@ public struct HTTPProxy: Hashable, Sendable, CustomStringConvertible {
 
   /// The request that opens a tunnel: CONNECT (RFC 9110 section 9.3.6).
   ///
+  /// Send nothing more until the proxy has answered: Privoxy 3.0.34 drops bytes that arrive with the
+  /// request, and still reports success.
+  ///
   /// - Parameter place: `host:port`. Other members choose it: `nil` if it could say more than that.
   public func request(to place: String) -> [UInt8]? {
     let separators = ":[]".utf8

@@ -12,7 +12,8 @@ public enum RoutingRules {
   ///
   /// - Parameter observed: the output of `ip -j rule show` with `selector`, for each family.
   public static func commands(for ranges: Set<IPPrefix>, observed: [JSON]) -> [String] {
-    // ip lists rules of other protocols too: findings/ip-rule-protocol.sh.
+    // `ip rule show` of iproute2 6.1 ignores `protocol` and lists the rules of other programs too.
+    // Without this filter they would be deleted.
     let own = JSON.string("\(LinkRequests.routeProtocol)")
     let present = Set(
       observed.flatMap { $0.array ?? [] }.filter { $0["protocol"] == own }.compactMap { rule in
