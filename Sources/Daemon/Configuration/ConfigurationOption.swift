@@ -123,7 +123,8 @@ public struct ConfigurationOption: Hashable, Sendable {
       "Clients of the name server: workloads of the services file, or all (for a resolver such as dnsmasq)."
     ),
     .init(
-      "standalone.interfacePrefix", .label, "star", "Prefix of the names of TUN devices."),
+      "standalone.interfacePrefix", .label, "star",
+      "Ignored; accepted for existing configurations. The prefix of TUN devices is always sl-."),
     .init(
       "kubernetes.kubeconfig", .optional(.path(limit: pathLimit)), "",
       "Kubeconfig files, separated by colons; empty: the Pod's ServiceAccount."),

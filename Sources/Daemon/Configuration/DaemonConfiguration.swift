@@ -21,6 +21,7 @@ public struct DaemonConfiguration: Hashable, Sendable {
     public var dnsListen: [IPEndpoint]
     /// `workloads` or `all`.
     public var dnsClients: String
+    /// Has no effect. The option stays because existing configurations can set it.
     public var interfacePrefix: String
   }
 
