@@ -10,10 +10,15 @@ from artifacts import version
 from lab import clusters, fields, reference
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+REPOSITORY_PATH = r"(?<![\w./-])(?:deploy|docs|Sources|Tests|Simulations)(?:/[\w.+-]*\w)+"
 
 
 def pages():
-    return [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md"), ROOT / "Simulations/README.md", ROOT / "findings/README.md"]
+    return [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md"), ROOT / "Simulations/README.md"]
+
+
+def swift_files():
+    return [*(ROOT / "Sources").rglob("*.swift"), *(ROOT / "Simulations").rglob("*.swift")]
 
 
 def anchors(text):
@@ -78,12 +83,41 @@ class Documents(unittest.TestCase):
                     if anchor:
                         self.assertIn(anchor, anchors(file.read_text()))
 
-    def test_every_page_is_in_the_index(self):
-        index = (ROOT / "docs" / "README.md").read_text()
-        for page in sorted((ROOT / "docs").rglob("*.md")):
-            name = str(page.relative_to(ROOT / "docs"))
+    def test_every_page_is_in_the_table(self):
+        table = (ROOT / "README.md").read_text().split("\n## Documentation\n")[1].split("\n## ")[0]
+        for page in pages():
+            name = str(page.relative_to(ROOT))
             with self.subTest(page=name):
-                self.assertTrue(name == "README.md" or f"({name}" in index)
+                self.assertTrue(name in ("README.md", "docs/README.md") or f"({name})" in table)
+
+    def test_paths_in_pages_exist(self):
+        """Except public keys, which a maintainer creates."""
+        for page in pages():
+            for path in re.findall(REPOSITORY_PATH, page.read_text()):
+                with self.subTest(page=page.name, path=path):
+                    self.assertTrue(path.endswith(".pub") or (ROOT / path).exists())
+
+    def test_swift_files_in_pages_exist(self):
+        """A page can leave out the first folders of a path."""
+        files = [str(path) for path in (ROOT / "Package.swift", *swift_files())]
+        for page in pages():
+            for name in re.findall(r"`([\w/+-]+\.swift)`", page.read_text()):
+                with self.subTest(page=page.name, name=name):
+                    self.assertTrue(any(file.endswith("/" + name) for file in files))
+
+    def test_sources_and_manifests_cite_pages_that_exist(self):
+        for source in (*swift_files(), *(ROOT / "deploy").rglob("*.yaml")):
+            for path, anchor in re.findall(r"([\w./-]+\.md)\b(?:#([\w-]+))?", source.read_text()):
+                with self.subTest(source=source.name, path=path, anchor=anchor):
+                    self.assertTrue((ROOT / path).exists())
+                    if anchor:
+                        self.assertIn(anchor, anchors((ROOT / path).read_text()))
+
+    def test_only_the_upgrade_page_describes_earlier_releases(self):
+        for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")):
+            if page.name not in ("upgrade.md", "releasing.md", "cli.md"):
+                with self.subTest(page=page.name):
+                    self.assertEqual(re.findall(r".*\b(?:[Rr]elease \d+\.\d|0\.1\.0\b).*", page.read_text()), [])
 
     def test_every_command_exists_with_its_flags(self):
         trees = {name: reference.help_of(name)["command"] for name in ("starling", "starlingd", "starling-gateway")}
