@@ -10,7 +10,7 @@ import subprocess
 import tarfile
 
 import pytest
-from artifacts import distribution, ipsec_mb, linked, notices, swift_packages
+from artifacts import distribution, image_layout, ipsec_mb, linked, notices, swift_packages
 from lab import built_images, clusters
 
 NAMES = ["starling", "starling-node"]
@@ -117,6 +117,21 @@ def test_the_c_libraries_inside_of_swift_packages_and_of_foundation_are_found() 
     assert [len(version) for name, version in versions if name == "boringssl"] == [40, 40]
     for name in ("icu", "llhttp", "swift"):
         assert re.match(r"\d+\.\d+", dict(versions)[name])
+
+
+def test_fast_changes_only_the_compression(tmp_path: pathlib.Path) -> None:
+    layer = tmp_path / "layer.tar"
+    layer.write_bytes(b"".join(b"%d " % number ** 3 for number in range(9999)))
+    manifests = []
+    for fast in (False, True):
+        layout = tmp_path / str(fast)
+        image_layout.write(layout, [(layer, "one")], "amd64", {"User": "0"}, "2026-01-01T00:00:00Z", fast)
+        blobs = {digest(path.read_bytes()): path.read_bytes() for path in layout.glob("blobs/sha256/*")}
+        manifests.append(json.loads(blobs[json.loads((layout / "index.json").read_text())["manifests"][0]["digest"]]))
+        packed = blobs[manifests[-1]["layers"][0]["digest"]]
+        assert subprocess.check_output(["zstd", "-d"], input=packed) == layer.read_bytes()
+    assert manifests[0]["config"] == manifests[1]["config"]
+    assert manifests[0]["layers"] != manifests[1]["layers"]
 
 
 def test_programs_of_nodes_have_the_c_library_and_no_swift_package() -> None:

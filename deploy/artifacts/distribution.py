@@ -2,6 +2,7 @@
 
 import dataclasses
 import email.parser
+import functools
 import pathlib
 import platform
 import re
@@ -49,6 +50,7 @@ def copyright_of(package: str) -> str:
     return path.read_text(errors="replace")
 
 
+@functools.cache
 def owner(path: pathlib.Path) -> Component:
     """The installed package with this file."""
     # dpkg knows a library below /lib or below /usr/lib.

@@ -124,6 +124,8 @@ def base(image, suite, mirror, folder, epoch):
     command = ["mmdebstrap", "--variant=extract", f"--include={','.join(image.packages + image_packages.SYSTEM)}",
                "--setup-hook=/usr/share/mmdebstrap/hooks/merged-usr/setup00.sh"]
     command += [f"--dpkgopt=path-exclude={path}" for path in LEFT_OUT]
+    # The folder of a package's license can be a link to that of another package. The last rule that matches counts.
+    command += ["--dpkgopt=path-include=/usr/share/doc/*", "--dpkgopt=path-exclude=/usr/share/doc/*/*"]
     stays = STAYS + [f"{folder}/{name}" for name in image.kept for folder in ("/usr/bin", "/usr/sbin")]
     command += [f"--dpkgopt=path-include={path}" for path in stays]
     command.append(f"--extract-hook={image_packages.HOOK}")
