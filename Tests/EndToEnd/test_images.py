@@ -10,6 +10,7 @@ import subprocess
 import tarfile
 
 import pytest
+
 from artifacts import distribution, image_layout, ipsec_mb, linked, notices, swift_packages
 from lab import built_images, clusters
 

@@ -15,6 +15,7 @@ import unittest
 import unittest.mock
 
 import pytest
+
 from artifacts import (
     bill,
     debian,
