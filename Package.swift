@@ -1,4 +1,4 @@
-// swift-tools-version: 6.1
+// swift-tools-version: 6.3
 import Foundation
 import PackageDescription
 
@@ -381,21 +381,6 @@ let package = Package(
       ]),
   ]
 )
-
-// The tunnel and the cores of gossip, state and names are optimised for speed. These targets are optimised for size, which
-// takes the compiler a fifth less time. The commands of the CLI wait for people and servers, and are not optimised.
-let optimisations = [
-  "-Osize": [
-    "API", "Controller", "Daemon", "Diagnosis", "DiagnosisIO", "Feeds", "Host", "Identity",
-    "Kubernetes", "KubernetesIO", "Nodes", "PeerIO", "Slices", "Sockets",
-  ],
-  "-Onone": ["Admin", "Inspection", "Installer", "InstallerIO", "Migration", "starling"],
-]
-for (flag, names) in optimisations {
-  for target in package.targets where names.contains(target.name) {
-    target.swiftSettings = settings + [.unsafeFlags([flag], .when(configuration: .release))]
-  }
-}
 
 if withPlugins {
   package.dependencies += [
