@@ -6,6 +6,7 @@ internal import Nodes
 public struct ClusterDiagnosis: Sendable {
   private let objects: ClusterObjects
   private let namespace: String
+  private let advertised: [String]
 
   /// The types without which a peer cannot work, with the verbs that it needs most.
   public static let needs: [(type: ResourceType, verb: String)] = [
@@ -16,9 +17,9 @@ public struct ClusterDiagnosis: Sendable {
     (.slices, "patch"), (.clusterPeers, "patch"),
   ]
 
-  /// Takes the watched objects, and the peer's namespace.
-  public init(_ objects: ClusterObjects, namespace: String) {
-    (self.objects, self.namespace) = (objects, namespace)
+  /// Takes the watched objects, the peer's namespace, and the `host:port` addresses that the peer advertises.
+  public init(_ objects: ClusterObjects, namespace: String, advertised: [String]) {
+    (self.objects, self.namespace, self.advertised) = (objects, namespace, advertised)
   }
 
   /// The nodes that are not down, with their first internal address.
@@ -50,6 +51,7 @@ public struct ClusterDiagnosis: Sendable {
     for service in objects.all(.services)
     where service.namespace == namespace && service.spec["type"] == "LoadBalancer" && isOld(service)
       && service.status.at("loadBalancer", "ingress")?.array?.isEmpty != false
+      && !isReachedAtNodePort(service)
     {
       out.append(
         Finding(
@@ -57,6 +59,12 @@ public struct ClusterDiagnosis: Sendable {
           arguments: [namespace, service.name]))
     }
     return out
+  }
+
+  /// In a cluster without load balancers, `starling install` lets the peer advertise its Service's NodePort.
+  private func isReachedAtNodePort(_ service: KubernetesObject) -> Bool {
+    let ports = service.spec["ports"]?.array?.compactMap { $0["nodePort"]?.integer } ?? []
+    return ports.contains { port in advertised.contains { $0.hasSuffix(":\(port)") } }
   }
 
   private func isServed(_ type: ResourceType) -> Bool {

@@ -35,7 +35,9 @@ extension KubernetesPlatform {
 
   func findings(isThorough: Bool) async -> [Finding] {
     let (watch, writer) = state.withLock { ($0.watch, $0.writer) }
-    let cluster = await watch?.objects.map { ClusterDiagnosis($0, namespace: namespace) }
+    let cluster = await watch?.objects.map {
+      ClusterDiagnosis($0, namespace: namespace, advertised: configuration.advertise)
+    }
     async let dns = clusterDNS()
     async let rights = isThorough ? missingRights() : []
     async let proxies = kubeProxies(isThorough ? cluster?.nodes ?? [] : [])
