@@ -1,0 +1,139 @@
+"""One cluster: its nodes, and the order in which it starts."""
+
+import json
+import pathlib
+from collections.abc import Callable
+
+from ..clusters import eventually
+from ..kubernetes_api import API, Kubeconfig
+from . import addons, cloud, components, images, network, programs
+from .credentials import Credentials
+from .node import Node
+from .shell import LabError, run
+from .traits import JSON, Traits
+
+START_SECONDS = 240
+TYPES = [programs.ROOT / "deploy" / "mcs-api", programs.ROOT / "deploy" / "kubernetes" / "crds"]
+
+
+class Cluster:
+    def __init__(self, traits: Traits, number: int, folder: pathlib.Path, wires: network.Network) -> None:
+        """Writes the disks of its nodes."""
+        self.traits, self.name, self.folder = traits, traits.name, folder
+        self._number, self._wires = number, wires
+        self._cloud: cloud.Cloud | None = None
+        (folder / "shared-volumes").mkdir(parents=True)
+        wires.add_cluster(number)
+        self._machines = [
+            Node(f"{self.name}-{node}", (number, node), folder, wires) for node in range(1, max(1, traits.nodes) + 1)]
+        self.control_plane = self._machines[0]
+        self.nodes = self._machines[:traits.nodes]
+        """Those that run Pods."""
+
+        credentials = Credentials(self.name, self.control_plane.address, components.API_SERVICE, folder / "pki")
+        self.kubeconfig = folder / "kubeconfig"
+        self.kubeconfig.write_text(json.dumps(credentials.of_admin()))
+        for node in self._machines:
+            components.add_common(node, credentials)
+        components.add_control_plane(self.control_plane, traits, credentials)
+        for node in self.nodes:
+            node.mount(folder / "shared-volumes", cloud.SHARED_VOLUMES, writable=True)
+            components.add_pod_network(node, traits, [other for other in self.nodes if other is not node])
+            components.add_runtime(node, traits)
+            components.add_agents(node, traits, credentials)
+
+    def power_on(self) -> None:
+        for node in self._machines:
+            node.power_on()
+
+    def start(self) -> None:
+        """Sets up a new cluster whose power is on, from the admin's machine. Returns when its DNS answers."""
+        for node in self.nodes:
+            self._load_images(node)
+        api = API(Kubeconfig(self.kubeconfig))
+        self._wait("the API server is ready", lambda: api.call("GET", "readyz")[0] == 200)
+        if self.nodes:
+            storage = [addons.storage_class(self.traits.storage, self.nodes)] if self.traits.storage else []
+            self.apply(*(addons.node(self.traits, node) for node in self.nodes), *addons.dns(self.traits.dns), *storage)
+        else:
+            # No installer runs here, and peers outside of a cluster expect their types.
+            self.kubectl("apply", "--server-side", "--validate=false", *(f"--filename={path}" for path in TYPES))
+        for node in self._machines:
+            for component in components.CONTROLLERS + components.AGENTS:
+                node.start(component)
+        self._wait("the controllers run",
+                   lambda: api.call("GET", "api/v1/namespaces/default/serviceaccounts/default")[0] == 200)
+        if self.nodes:
+            self._wait("all nodes are ready", lambda: not any(
+                node["spec"].get("taints") for node in api.call("GET", "api/v1/nodes")[1]["items"]))
+            self._wait("the DNS answers", lambda: components.API_SERVICE in self.control_plane.run(
+                "busybox", "nslookup", "-type=A", "-timeout=1", "kubernetes.default.svc.cluster.local",
+                components.DNS_SERVICE))
+            self._cloud = cloud.Cloud(self.traits, self.nodes, api, str(self.folder / "shared-volumes"))
+
+    def _load_images(self, node: Node) -> None:
+        self._wait(f"containerd runs on {node.name}", lambda: node.run("test", "-S", components.RUNTIME) == "")
+        for archive in images.archives().glob("*.tar"):
+            node.run("ctr", "--namespace=k8s.io", "images", "import", f"/opt/lab/images/{archive.name}")
+
+    def _wait(self, what: str, check: Callable[[], bool]) -> None:
+        try:
+            eventually(lambda: self._failure() or check(), START_SECONDS, f"{self.name}: {what}", 0.2)
+        except TimeoutError as error:
+            logs = [f"-- {name} on {node.name}\n{node.log(name, 4)}"
+                    for node in self._machines for name in node.components]
+            raise LabError("\n".join([str(error), *logs])) from None
+        if failure := self._failure():
+            raise LabError(failure)
+
+    def _failure(self) -> str | None:
+        """Why more waiting is useless."""
+        for node in self._machines:
+            if not node.is_on:
+                return f"{node.name} was powered off while it started"
+            for name in node.components:
+                if node.log("boot", 100).count(f"{name} ended") >= 3:
+                    return f"{name} does not run on {node.name}:\n{node.log(name)}"
+        return None
+
+    def close(self) -> None:
+        if self._cloud:
+            self._cloud.close()
+        for node in self._machines:
+            node.power_off()
+
+    def kubectl(self, *words: object, text: str = "") -> str:
+        return run("kubectl", "--kubeconfig", self.kubeconfig, *words, text=text)
+
+    def apply(self, *objects: JSON) -> None:
+        self.kubectl("apply", "--server-side", "--force-conflicts", "--validate=false", "-f", "-",
+                     text="\n".join(map(json.dumps, objects)))
+
+    def node(self, name: str) -> Node:
+        return {node.name: node for node in self.nodes}[name]
+
+    def cut(self) -> None:
+        """Parts the cluster from all others. The admin still reaches it."""
+        self._wires.set_cut(self._number, True)
+
+    def heal(self) -> None:
+        self._wires.set_cut(self._number, False)
+
+    def audit(self) -> list[JSON]:
+        """What Starling's ServiceAccounts have asked of the API server, as Events of audit.k8s.io/v1."""
+        lines = self.control_plane.file(components.AUDIT_LOG).read_text().split("\n")
+        # The last line is empty, or still being written.
+        return [json.loads(line) for line in lines[:-1]]
+
+    def report(self) -> str:
+        """The state of the cluster, for the reader of a failure."""
+        parts = [f"== cluster {self.name}"]
+        if self._cloud and self._cloud.problem:
+            parts.append(f"load balancers and volumes: {self._cloud.problem}")
+        for question in ("get nodes,pods -A -o wide", "get events -A --field-selector=type=Warning",
+                         "-n starling-system logs starling-0 --tail=30"):
+            try:
+                parts.append(self.kubectl(*question.split(), "--request-timeout=5s"))
+            except LabError as error:
+                parts.append(str(error))
+        return "\n".join(parts)

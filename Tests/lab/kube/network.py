@@ -1,0 +1,78 @@
+"""The network between the clusters: a router in a namespace of its own, which is also the admin's machine.
+
+Cluster n has its nodes in 172.30.n.0/24 and its load balancers in 172.31.n.0/24. No route leads out of the lab."""
+
+import contextlib
+import ctypes
+import os
+from collections.abc import Iterator
+
+from .. import namespaces
+from .shell import run
+
+ADDRESS = "172.30.0.1"
+
+
+def node_address(cluster: int, node: int) -> str:
+    return f"172.30.{cluster}.{node}"
+
+
+def router_address(cluster: int) -> str:
+    return node_address(cluster, 254)
+
+
+def balancer_addresses(cluster: int) -> list[str]:
+    return [f"172.31.{cluster}.{host}" for host in range(1, 255)]
+
+
+class Network:
+    def __init__(self, name: str) -> None:
+        self.router = namespaces.Namespace(name)
+        self.ip(f"addr add {ADDRESS}/32 dev lo")
+        self.router.check([
+            "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.bridge.bridge-nf-call-iptables=0",
+            *(f"net.ipv4.conf.{device}.{setting}=0"
+              for device in ("all", "default") for setting in ("send_redirects", "rp_filter"))])
+        self._nft("""table inet lab {
+            set cut { type ifname; }
+            chain forward { type filter hook forward priority 0; iifname @cut drop; oifname @cut drop; }
+        }""")
+
+    def ip(self, *lines: str) -> None:
+        run("ip", "-n", self.router.name, "-batch", "-", text="\n".join(lines))
+
+    def _nft(self, text: str) -> None:
+        run(*self.router.command(["nft", "-f", "-"]), text=text)
+
+    def add_cluster(self, cluster: int) -> None:
+        # Without its own, a bridge takes the lowest address of its ports, which outdates ARP caches.
+        self.ip(f"link add lan{cluster} address 02:00:00:00:{cluster:02x}:fe up type bridge",
+                f"addr add {router_address(cluster)}/24 dev lan{cluster}")
+
+    def plug(self, cluster: int, node: int, process: int) -> None:
+        """Gives the namespace of a process its eth0."""
+        self.ip(f"link add c{cluster}n{node} up master lan{cluster} type veth "
+                f"peer name eth0 address 02:00:00:00:{cluster:02x}:{node:02x} netns {process}")
+
+    def unplug(self, cluster: int, node: int) -> None:
+        self.ip(f"link del c{cluster}n{node}")
+
+    def set_cut(self, cluster: int, is_cut: bool) -> None:
+        """Nothing passes between a cut cluster and the others. The admin and the registry still reach it."""
+        element = f'element inet lab cut {{ "lan{cluster}" }}'
+        self._nft(f"add {element}" + ("" if is_cut else f"\ndelete {element}"))
+
+    @contextlib.contextmanager
+    def entered(self) -> Iterator[None]:
+        """Moves this thread to the admin's machine, with the threads and processes that it starts (setns(2))."""
+        with open("/proc/thread-self/ns/net") as home, open(f"/run/netns/{self.router.name}") as router:
+            _enter(router.fileno())
+            try:
+                yield
+            finally:
+                _enter(home.fileno())
+
+
+def _enter(handle: int) -> None:
+    if ctypes.CDLL(None, use_errno=True).setns(handle, namespaces.CLONE_NEWNET):
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))

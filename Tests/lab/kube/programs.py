@@ -1,0 +1,82 @@
+"""The programs that the lab runs. Those of Kubernetes are downloaded once into the build folder.
+
+Debian's packages are unpacked, not installed: installing them would start servers and replace Docker's containerd."""
+
+import fcntl
+import hashlib
+import os
+import pathlib
+import shutil
+import subprocess
+from collections.abc import Callable
+
+from .shell import LabError, run
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+CACHE = ROOT / ".build" / "lab"
+
+KUBERNETES = "1.34.3"
+CLIENTS = [f"kubernetes-client={KUBERNETES}", "kubernetes-helm=4.2.0"]
+SERVERS = [f"kubernetes-server={KUBERNETES}", f"kubernetes-node={KUBERNETES}", "coredns=1.8.4"]
+DEBIAN = ["busybox-static", "containerd", "containernetworking-plugins", "docker-registry", "etcd-server", "runc"]
+NO_MICROMAMBA = "micromamba is not on the PATH; it downloads Kubernetes and Helm from conda-forge"
+
+
+def cached(name: str, recipe: object, make: Callable[[pathlib.Path], None]) -> pathlib.Path:
+    """The folder that `make` filled. It runs again if the recipe changes, and in one process at a time."""
+    folder = CACHE / f"{name}-{hashlib.sha256(repr(recipe).encode()).hexdigest()[:8]}"
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with open(CACHE / f"{name}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (folder / "complete").exists():
+            for outdated in CACHE.glob(f"{name}-*"):
+                shutil.rmtree(outdated)
+            make(folder)
+            (folder / "complete").touch()
+    return folder
+
+
+def _conda(name: str, packages: list[str]) -> pathlib.Path:
+    def make(folder: pathlib.Path) -> None:
+        if not shutil.which("micromamba"):
+            raise LabError(NO_MICROMAMBA)
+        run("micromamba", "create", "--yes", "--quiet", "--prefix", folder, "--override-channels",
+            "--channel", "conda-forge", *packages, timeout=1800)
+    return cached(name, packages, make) / "bin"
+
+
+def clients() -> pathlib.Path:
+    """The folder of kubectl and helm."""
+    return _conda("clients", CLIENTS)
+
+
+def servers() -> pathlib.Path:
+    """The folder of the control plane, the kubelet, kube-proxy and CoreDNS."""
+    return _conda("servers", SERVERS)
+
+
+def debian() -> pathlib.Path:
+    """A folder with `bin` (etcd, containerd, runc, a registry, busybox) and `cni` (the standard plugins)."""
+    def make(folder: pathlib.Path) -> None:
+        work = folder / "work"
+        for path in (work, folder / "bin", folder / "cni"):
+            path.mkdir(parents=True)
+        run("apt-get", "-qq", "download", *DEBIAN, cwd=work, timeout=1800)
+        for package in work.glob("*.deb"):
+            run("dpkg", "--extract", package, work)
+        for source, target in {"bin": "bin", "usr/bin": "bin", "usr/sbin": "bin", "usr/lib/cni": "cni"}.items():
+            for program in (work / source).glob("*"):
+                if not program.is_symlink():
+                    program.rename(folder / target / program.name)
+        shutil.rmtree(work)
+    return cached("debian", DEBIAN, make)
+
+
+def build_starling() -> None:
+    """Builds the programs of the images as the tests do, and sets STARLING_BIN, unless it is set."""
+    if not os.environ.get("STARLING_BIN"):
+        done = subprocess.run([ROOT / "deploy" / "build", "--debug", "starling", "starling-node", "starling-cni"],
+                              stdout=subprocess.PIPE, text=True)
+        if done.returncode:
+            raise LabError("the programs were not built")
+        os.environ["STARLING_BIN"] = done.stdout.splitlines()[-1]
