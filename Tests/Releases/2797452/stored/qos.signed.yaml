@@ -1,0 +1,8 @@
+# + slice/blue/qos
+#     + ceilingKbps: 50000
+apiVersion: starling.dev/v1alpha1
+kind: SignedChangeset
+metadata:
+  name: blue-00df010fbabc
+spec:
+  changeset: CswBCAESICDbbYt3SYpc3Loa8rYQ69fnQpDpSON3FU82FCJOlMAHIiBmBwGQsrmfMqBAXAWEAfo1USYzBKQ+TFxoleSN9G4HOiogZinkXcR0SEo95ggRA6RDnNxkPRbX2SXD/XCvZl63XJswgIDQ66SVrNEBOisKDnNsaWNlL2JsdWUvcW9zEhcyFQoTCgtjZWlsaW5nS2JwcxIEEKCNBhgBWitzbGljZSBibHVlOiAxIGNyZWF0ZWQsIDAgY2hhbmdlZCwgMCBkZWxldGVkEkISQGitEyKGF6azDSkaASlOF66aaKPvCov5PGCcDtt/CsauGBbK4lirOxRr8BPJ9biChH0wWRBrpNyTdedDzKt/www=
