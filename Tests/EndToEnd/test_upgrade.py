@@ -1,6 +1,6 @@
 """A fleet of an older release is upgraded peer by peer while changes are pushed.
 
-STARLING_OLD_BIN names the folder of the older release's programs; without it the test is left out.
+STARLING_OLD_BIN names the folders of older releases' programs, separated by commas; without it the test is left out.
 """
 
 import os
@@ -8,19 +8,28 @@ import signal
 import unittest
 import unittest.mock
 
+import pytest
+
 from benches import kill
 from lab import clusters
 
-OLD = os.environ.get("STARLING_OLD_BIN")
+OLD = [folder for folder in os.environ.get("STARLING_OLD_BIN", "").split(",") if folder]
 
 
+@pytest.mark.slow
 @unittest.skipUnless(OLD, "STARLING_OLD_BIN is not set: there are no older programs to upgrade")
 class Upgrade(unittest.TestCase):
     def test_nothing_is_lost_and_both_releases_agree(self):
+        for old in OLD:
+            with self.subTest(old=old):
+                self.upgrade(old)
+            self.doCleanups()
+
+    def upgrade(self, old):
         new = str(clusters.binaries())
         lab = clusters.Lab(isolated=False)
         self.addCleanup(lab.close)
-        with self.programs(OLD):
+        with self.programs(old):
             lab.cli("init", "--name", "upgrade", "--out", lab.directory / "admin")
             seeds = []
             for name in "abc":
@@ -40,7 +49,7 @@ class Upgrade(unittest.TestCase):
             for peer in [p for p in peers if p is not upgraded] + peers:
                 if peer is upgraded:
                     peer.wait_joined()
-                with self.programs(OLD if number % 2 else new):
+                with self.programs(old if number % 2 else new):
                     body = kill.signed(lab, peer, number)
                 before = len(accepted)
                 kill.push(peer, body, accepted)

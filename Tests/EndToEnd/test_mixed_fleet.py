@@ -1,0 +1,119 @@
+"""Sites of an older release and of this one share a slice, with real traffic.
+
+STARLING_OLD_BIN names the folders of older releases' programs, separated by commas."""
+
+import contextlib
+import itertools
+import json
+import os
+import signal
+import sys
+import unittest.mock
+
+import pytest
+
+from lab import clusters, demo, namespaces
+
+OLD = [folder for folder in os.environ.get("STARLING_OLD_BIN", "").split(",") if folder]
+DEADLINE = 60
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not OLD, reason="STARLING_OLD_BIN is not set: there are no older programs to mix with")]
+
+
+@pytest.fixture
+def lab():
+    if reason := namespaces.supported():
+        pytest.skip(f"no traffic without namespaces: {reason}")
+    with contextlib.closing(clusters.Lab()) as made:
+        yield made
+
+
+def programs(folder):
+    return unittest.mock.patch.dict(os.environ, STARLING_BIN=str(folder))
+
+
+def add_site(lab, name, sponsor=None):
+    """A site whose web server answers with the site's name, exported under that name."""
+    site = lab.cluster(name)
+    host, address = site.workload("shop")
+    lab.spawn(host, [sys.executable, str(demo.WEB), "8080", name])
+    site.export("shop", name, 8080, [address], demo.SLICE)
+    site.start((sponsor or site).cli("token", "create", "--cluster", name).strip())
+    site.wait_joined(DEADLINE)
+    return site
+
+
+def apply(site, ttl="2s"):
+    """Applies the slice of all sites through one of them, and waits until all have it."""
+    sites = site.lab.clusters
+    site.cli("apply", "-f", "-", "--yes", "--wait", "--wait-timeout", f"{DEADLINE}s", stdin=demo.manifest(sites, ttl))
+    assert {each.api("/v1/slices/blue")["spec"]["dns"]["ttl"] for each in sites.values()} == {ttl}
+
+
+def addresses(client, service):
+    return client.resolve("shop", f"{service}.shop.{clusters.SLICE_ZONE}")[1]
+
+
+def assert_reaches(client, service, server):
+    def answer():
+        found = addresses(client, service)
+        return found and client.fetch("shop", f"http://{found[0]}:8080/", timeout=2)
+    assert clusters.eventually(answer, DEADLINE, f"{client.name} reaches {service}", 0.2) == (200, f"{server.name}\n")
+
+
+def assert_all_reach_all(lab):
+    for client, server in itertools.permutations(lab.clusters.values(), 2):
+        assert_reaches(client, server.name, server)
+
+
+def assert_follows_exports(client, server):
+    service = f"second-{server.name}"
+    server.export("shop", service, 8080, [server.workloads["shop"][1]], demo.SLICE)
+    assert_reaches(client, service, server)
+    server.unexport("shop", service)
+    clusters.eventually(lambda: not addresses(client, service), DEADLINE, f"{service} is withdrawn", 0.2)
+
+
+def assert_cli_works(site, ttl):
+    def output(*words):
+        return json.loads(site.cli(*words, "-o", "json"))
+
+    names = set(site.lab.clusters)
+    assert output("status")["cluster"] == site.name
+    assert {member["cluster"] for member in output("members")} == names
+    assert {service["name"] for service in output("get", "services")} == names
+    assert {tunnel["cluster"] for tunnel in output("get", "tunnels")} == names - {site.name}
+    for words in (["get", "grants"], ["describe", "slice", "blue"], ["explain", "slice/blue"], ["log"]):
+        assert output(*words)
+    apply(site, ttl)
+    site.cli("diff", "-f", "-", stdin=site.cli("get", "slice", "blue", "-o", "yaml"))
+
+
+@pytest.mark.parametrize("old", OLD or [None])
+def test_old_and_new_sites_share_a_slice(lab, old):
+    with programs(old):
+        lab.cli("init", "--name", "mixed", "--out", lab.directory / "admin")
+        kept = add_site(lab, "kept")
+        upgraded = add_site(lab, "upgraded", kept)
+        apply(kept)
+    assert_all_reach_all(lab)
+
+    upgraded.kill(signal.SIGTERM)
+    upgraded.start()
+    upgraded.wait_joined(DEADLINE)
+    fresh = add_site(lab, "fresh", upgraded)
+    clusters.eventually(
+        lambda: all(site.api("/v1/status")["clusters"]["alive"] == 3 for site in lab.clusters.values()),
+        DEADLINE, "each site hears the others", 0.2)
+    apply(fresh)
+    assert_all_reach_all(lab)
+    assert_follows_exports(kept, fresh)
+    assert_follows_exports(fresh, kept)
+
+    with programs(old):
+        assert_cli_works(fresh, ttl="3s")
+    assert_cli_works(kept, ttl="4s")
+    assert_all_reach_all(lab)
+    assert [site.api("/v1/conflicts") for site in lab.clusters.values()] == [[], [], []]
