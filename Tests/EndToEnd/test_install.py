@@ -1,0 +1,246 @@
+"""Starling's life in two real clusters, from `starling install` to `starling uninstall`. The tests run in this order.
+
+The lab's clusters differ in all that the installer detects: CNI, DNS layout, storage and load balancer."""
+
+import json
+import os
+import re
+import subprocess
+
+import pytest
+import yaml
+
+from lab import clusters, installed
+from lab.clusters import eventually
+from lab.installed import HOME, NAMESPACE, kubectl, starling
+from lab.kube import programs, rights
+from lab.kube.traits import COREFILE, IMPORTING_DNS, Cni, Storage, Traits, ptp
+
+pytestmark = pytest.mark.clusters(
+    Traits("eu", nodes=2, storage=Storage(nodes=[1])),
+    Traits("us", cni=Cni(ptp), dns=IMPORTING_DNS, storage=Storage(is_shared=True, reclaim="Retain"), balancer=None))
+
+RBAC = programs.ROOT / "deploy" / "kubernetes" / "rbac.yaml"
+UNUSED_HERE = [
+    # Only OpenShift asks for it.
+    "starling: endpointslices/restricted",
+    # For people.
+    "starling-view: slices, clusterpeers, slicegateways, nodenetworks, signedchangesets",
+    "starling-view: serviceexports, serviceimports"]
+KINDS = ("namespaces,crds,clusterroles,clusterrolebindings,roles,rolebindings,configmaps,services,"
+         "validatingadmissionpolicies,validatingadmissionpolicybindings")
+# The types of other projects that a peer fills if a cluster has them.
+OPTIONAL_TYPES = [("about.k8s.io", "ClusterProperty", "clusterproperties", "Cluster"),
+                  ("multicluster.x-k8s.io", "ClusterProfile", "clusterprofiles", "Namespaced")]
+GET = ("import socket, sys; s = socket.create_connection((sys.argv[1].encode(), 80), 2); "
+       "s.sendall(b'GET / HTTP/1.0\\r\\n\\r\\n'); print(s.makefile().read())")
+
+
+def output(*words, text=None):
+    done = subprocess.run([clusters.binaries() / "starling", *words], input=text, capture_output=True, text=True)
+    if done.returncode:
+        raise RuntimeError(f"starling {' '.join(words)} ended with {done.returncode}:\n{done.stdout}{done.stderr}")
+    return done.stdout
+
+
+def pods(context, namespace, selector):
+    return json.loads(kubectl(context, "-n", namespace, "get", "pods", "-l", selector, "-o", "json"))["items"]
+
+
+def fetch(context, name, node=None):
+    """The name of the Pod that answers a request from a client's Pod."""
+    client = next(pod for pod in pods(context, NAMESPACE, "app=client") if node in (None, pod["spec"]["nodeName"]))
+    done = subprocess.run(
+        ["kubectl", "--context", context, "-n", NAMESPACE, "exec", client["metadata"]["name"], "--",
+         "python3", "-c", GET, name], capture_output=True, text=True)
+    if done.returncode or " 200 " not in done.stdout:
+        raise ConnectionError(done.stderr.strip().splitlines()[-2:])
+    return done.stdout.split()[-1]
+
+
+def answer(context, name, node=None, timeout=90):
+    return eventually(lambda: fetch(context, name, node), timeout, f"an answer of {name} in {node or context}", 0.5)
+
+
+def wait_until_healthy(context):
+    eventually(lambda: output("doctor", "--context", context), 120, f"doctor finds nothing from {context}", 1)
+
+
+def traces(context):
+    """All that an installation could leave in a cluster."""
+    objects = json.loads(kubectl(context, "get", KINDS, "-A", "-o", "json"))["items"]
+    return {(one["kind"], one["metadata"].get("namespace"), one["metadata"]["name"]): one.get("data")
+            for one in objects
+            if "starling" in json.dumps(one).replace(NAMESPACE, "") or one["metadata"]["name"] == "coredns"}
+
+
+def node_traces(node):
+    shown = node.run("sh", "-c", "ip -o link; ip rule; ip route show table all; nft list tables; ip netns; "
+                                 "grep -r . /etc/cni/net.d; find /opt/cni/bin /var/lib/starling -type f; true")
+    return [line for line in shown.splitlines() if re.search(r"starling|\bsl[a-z]?-|vxlan", line)]
+
+
+@pytest.fixture(scope="module")
+def before(bare):
+    for group, kind, plural, scope in OPTIONAL_TYPES if "STARLING_LAB" in os.environ else []:
+        version = {"name": "v1alpha1", "served": True, "storage": True, "subresources": {"status": {}},
+                   "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}
+        kubectl(bare[0], "create", "-f", "-", text=json.dumps({
+            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+            "metadata": {"name": f"{plural}.{group}", "annotations": {"api-approved.kubernetes.io": "unapproved"}},
+            "spec": {"group": group, "scope": scope, "names": {"kind": kind, "plural": plural},
+                     "versions": [version]}}))
+    return {context: traces(context) for context in bare}
+
+
+@pytest.fixture(scope="module")
+def pair(before, with_starling):
+    installed.deploy(with_starling)
+    return with_starling
+
+
+def test_a_pod_reaches_the_other_cluster_by_name(pair):
+    for index, context in enumerate(pair):
+        servers = [pod["metadata"]["name"] for pod in pods(pair[1 - index], NAMESPACE, "app=web")]
+        for client in pods(context, NAMESPACE, "app=client"):
+            for name in (installed.name(1 - index), installed.name(1 - index).replace("clusterset", "slice")):
+                assert answer(context, name, client["spec"]["nodeName"]) in servers
+
+
+def test_doctor_finds_nothing(pair):
+    wait_until_healthy(pair[0])
+
+
+def test_the_installer_adapted_to_each_cluster(lab, pair):
+    eu, us = lab.clusters.values()
+    options = [json.loads(cluster.kubectl("-n", HOME, "get", "configmap/starling-peer", "-o", "json"))["data"]
+               for cluster in (eu, us)]
+    assert [one["STARLING_KUBERNETES_DNS_ADAPTER"] for one in options] == ["coredns", "coredns-custom"]
+    balanced = eu.kubectl("-n", HOME, "get", "service/starling", "-o", "jsonpath={.status.loadBalancer.ingress[0].ip}")
+    assert options[0]["STARLING_ADVERTISE"] == f"{balanced}:7946"
+    assert options[1]["STARLING_ADVERTISE"].startswith(f"{us.nodes[0].address}:3")
+    assert "cni0" in eu.nodes[0].run("ip", "link") and "cni0" not in us.nodes[0].run("ip", "link")
+
+
+def test_the_peer_restores_its_part_of_the_corefile(lab, pair):
+    eu = lab.clusters["eu"]
+
+    def corefile():
+        return eu.kubectl("-n", "kube-system", "get", "configmap/coredns", "-o", "jsonpath={.data.Corefile}")
+    edited = corefile()
+    assert edited.startswith(COREFILE) and "clusterset.local" in edited
+    eu.kubectl("-n", "kube-system", "patch", "configmap/coredns", "-p", json.dumps({"data": {"Corefile": COREFILE}}))
+    eventually(lambda: corefile() == edited, 60, "the block is back", 0.2)
+
+
+def test_a_signed_object_brings_isolation_and_placement(lab, pair):
+    eu = lab.clusters["eu"]
+    for cluster in lab.clusters.values():
+        cluster.kubectl("create", "clusterrolebinding", "placement", "--clusterrole=starling-placement",
+                        f"--serviceaccount={HOME}:starling")
+    plain = json.loads(output("get", "slice", "default", "-o", "json"))
+    changed = plain | {"spec": plain["spec"] | {
+        "isolation": {"enabled": True},
+        "placement": {"labels": {"tier": "web"}, "quotas": {"pods": "50"}, "limits": {"max": {"memory": "1Gi"}}}}}
+    eu.kubectl("create", "-f", "-", text=output("sign", "-f", "-", "--out", "-", text=json.dumps(changed)))
+
+    def made(cluster):
+        return cluster.kubectl("-n", NAMESPACE, "get", "networkpolicies,quota,limitranges", "-o", "name").split()
+    eventually(lambda: all(len(made(one)) == 3 for one in lab.clusters.values()), 60, "the objects are there", 0.5)
+    for cluster in lab.clusters.values():
+        cluster.kubectl("wait", "namespace", NAMESPACE, "--for=jsonpath={.metadata.labels.tier}=web")
+    eu.kubectl("wait", "signedchangesets", "--all", "--for=jsonpath={.status.phase}")
+
+    output("apply", "-f", "-", "--yes", "--wait", text=json.dumps(plain))
+    eventually(lambda: not any(map(made, lab.clusters.values())), 60, "the objects are gone", 0.5)
+    for cluster in lab.clusters.values():
+        cluster.kubectl("delete", "clusterrolebinding", "placement")
+
+
+def test_a_cut_cluster_is_noticed_and_returns(lab, pair):
+    eu, us = lab.clusters.values()
+
+    def health(status):
+        eu.kubectl("-n", HOME, "wait", "clusterprofile/us", f"--for=condition=ControlPlaneHealthy={status}",
+                   "--timeout=90s")
+    health(True)
+    us.cut()
+    try:
+        with pytest.raises(ConnectionError):
+            fetch("eu", installed.name(1))
+        health(False)
+        assert fetch("us", installed.name(1)).startswith("web-")
+    finally:
+        us.heal()
+    health(True)
+    assert answer("eu", installed.name(1)).startswith("web-")
+
+
+def test_no_request_fails_when_a_gateway_is_deleted(pair):
+    wait_until_healthy(pair[0])
+    with installed.Load(pair, "a gateway is deleted") as load:
+        kubectl(pair[0], "-n", HOME, "delete", "pod", "-l", "starling.dev/gateway-replica=0")
+        kubectl(pair[0], "-n", HOME, "rollout", "status", "deployment/starling-gateway-0", "--timeout=120s")
+    assert load.failures == []
+
+
+def test_traffic_goes_on_when_the_node_of_a_gateway_loses_power(lab, pair):
+    eu = lab.clusters["eu"]
+    first, second = eu.nodes
+    wait_until_healthy("eu")
+    gateways = pods("eu", HOME, "app.kubernetes.io/name=starling-gateway")
+    assert {pod["spec"]["nodeName"] for pod in gateways} == {first.name, second.name}
+    second.power_off()
+    try:
+        # Each connection picks a gateway by its ports, so ten in a row would meet the dead one.
+        eventually(lambda: [fetch("eu", installed.name(1), first.name) for _ in range(10)], 30, "ten requests", 0.1)
+    finally:
+        second.power_on()
+    assert answer("eu", installed.name(1), second.name, timeout=180).startswith("web-")
+    wait_until_healthy("eu")
+
+
+def test_an_upgrade_replaces_every_image(pair):
+    tag = os.environ.get("STARLING_TEST_TAG") or pytest.skip("STARLING_TEST_TAG is not set")
+    assert starling("upgrade", "--context", pair[1], "--tag", tag) == 0
+    images = kubectl(pair[1], "-n", HOME, "get", "statefulsets,daemonsets,deployments", "-o", "jsonpath={..image}")
+    assert {image.rpartition(":")[2] for image in images.split()} == {tag}
+    assert answer(pair[0], installed.name(1)).startswith("web-")
+
+
+def test_the_rights_are_those_that_starling_uses(lab, pair):
+    """No request was refused, and every rule allowed one: so this test fails without any one of them."""
+    audit = [event for cluster in lab.clusters.values() for event in cluster.audit()]
+    assert rights.forbidden(audit) == set()
+    unused = rights.unused(yaml.safe_load_all(RBAC.read_text()), audit)
+    assert unused == UNUSED_HERE, unused
+
+
+def test_a_viewer_sees_slices_and_changes_none(lab, pair):
+    eu = lab.clusters["eu"]
+    eu.kubectl("create", "clusterrolebinding", "viewer", "--clusterrole=view", "--user=viewer")
+    question = ["--as=viewer", "get", "slices,serviceimports", "-A", "-o", "name"]
+    shown = eventually(lambda: eu.kubectl(*question), 30, "the viewer has its role", 0.2)
+    assert "slice.starling.dev/default" in shown and "serviceimport.multicluster.x-k8s.io/web-1" in shown
+    with pytest.raises(RuntimeError, match="Forbidden"):
+        eu.kubectl("--as=viewer", "delete", "slice", "default")
+
+
+def test_the_nodes_show_traces_of_starling(lab, pair):
+    """Else the last test would prove nothing."""
+    for node in lab.clusters["eu"].nodes:
+        found = "\n".join(node_traces(node))
+        assert "starling-cni" in found and "table " in found and " dev " in found, found
+
+
+def test_uninstall_leaves_nothing_in_the_clusters(pair, before):
+    for context in reversed(pair):
+        assert traces(context) != before[context]
+        assert starling("uninstall", "--context", context, "--yes") == 0
+        assert traces(context) == before[context]
+
+
+def test_uninstall_leaves_nothing_on_the_nodes(lab, pair):
+    for cluster in lab.clusters.values():
+        for node in cluster.nodes:
+            assert node_traces(node) == []
