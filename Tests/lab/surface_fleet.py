@@ -42,8 +42,8 @@ READING = (
     "describe cluster us-1", "describe service shop/web", "describe tunnel blue/us-1", "describe grant {grant}",
     "explain slice/blue", "explain tunnel/blue/us-1", f"explain {NAME}",
     "explain unprobed.shop.svc.slice.local", "doctor", "verify")
-# The keys of these maps, and the series of these metrics, depend on chance.
-MAPS = re.compile(r"(drops|\[\]\.(inForce|received|sent))$")
+# The content of these maps and lists, and the series of these metrics, depend on chance.
+BY_CHANCE = re.compile(r"(drops|writes\[\]\.context|\[\]\.(inForce|received|sent))$")
 FAILURE_COUNTERS = re.compile("(dropped|refused|rejected).*_total")
 STREAM_METRICS = "starling_tunnel_stream_"
 
@@ -52,13 +52,14 @@ def shape(value: object, path: str = "") -> Iterator[str]:
     """The path and the type of each field of a JSON value."""
     if isinstance(value, dict):
         yield f"{path or '.'} object"
-        if not MAPS.search(path):
+        if not BY_CHANCE.search(path):
             for name, field in value.items():
                 yield from shape(field, f"{path}.{name}")
     elif isinstance(value, list):
         yield f"{path or '.'} array"
-        for item in value:
-            yield from shape(item, f"{path}[]")
+        if not BY_CHANCE.search(path):
+            for item in value:
+                yield from shape(item, f"{path}[]")
     elif value is not None:
         kind = "boolean" if isinstance(value, bool) else "string" if isinstance(value, str) else "number"
         yield f"{path or '.'} {kind}"
