@@ -2,13 +2,15 @@
 
 import json
 import pathlib
+import shutil
 import subprocess
 import tempfile
 import unittest
 
 import yaml
 
-from lab import clusters, kubernetes_tools
+from lab import clusters
+from lab.kube import programs
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[2] / "deploy"
 CHART = DEPLOY / "chart"
@@ -28,10 +30,9 @@ class Chart(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        try:
-            cls.folder = kubernetes_tools.find()
-        except kubernetes_tools.Missing as error:
-            raise unittest.SkipTest(f"the chart was NOT TESTED: {error}")
+        if not shutil.which("micromamba"):
+            raise unittest.SkipTest(programs.NO_MICROMAMBA)
+        cls.folder = programs.clients()
 
     def tool(self, name, *arguments):
         return subprocess.run([self.folder / name, *map(str, arguments)], capture_output=True, text=True)

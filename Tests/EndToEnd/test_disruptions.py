@@ -1,16 +1,16 @@
-"""No request fails while parts of real clusters restart.
-
-STARLING_TEST_CONTEXTS names two disposable clusters after `starling install`; the first needs two nodes.
-STARLING_TEST_IMAGE names an image with python3, and STARLING_TEST_TAG another tag of Starling's images."""
+"""No request fails while parts of real clusters restart."""
 
 import contextlib
 import os
 import unittest
 
+import pytest
+
 from lab.installed import HOME, NAMESPACE, Load, contexts, deploy, kubectl, starling
 
 
-@unittest.skipUnless(len(contexts()) >= 2, "STARLING_TEST_CONTEXTS does not name two clusters")
+@pytest.mark.slow
+@pytest.mark.usefixtures("with_starling")
 class Disruptions(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -64,8 +64,9 @@ class Disruptions(unittest.TestCase):
             self.assertEqual(starling("upgrade", "--context", self.first, "--tag", "missing"), 1)
         self.assertEqual(self.images(), before)
 
-    @unittest.skipUnless(os.environ.get("STARLING_TEST_TAG"), "STARLING_TEST_TAG is not set")
     def test_an_upgrade_and_its_rollback(self):
+        if not os.environ.get("STARLING_TEST_TAG"):
+            self.skipTest("STARLING_TEST_TAG is not set")
         tag, before = os.environ["STARLING_TEST_TAG"], self.images()
         both = [f"--context={context}" for context in self.pair]
         with self.without_loss():

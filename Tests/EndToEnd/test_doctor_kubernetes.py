@@ -1,4 +1,4 @@
-"""Diagnosis on real clusters. It needs the same clusters and variables as test_disruptions.py."""
+"""Diagnosis on real clusters."""
 
 import json
 import os
@@ -7,11 +7,14 @@ import tarfile
 import tempfile
 import unittest
 
+import pytest
+
 from lab import clusters
 from lab.installed import HOME, NAMESPACE, contexts, deploy, kubectl, name, starling
 
 
-@unittest.skipUnless(len(contexts()) >= 2, "STARLING_TEST_CONTEXTS does not name two clusters")
+@pytest.mark.slow
+@pytest.mark.usefixtures("with_starling")
 class Kubernetes(unittest.TestCase):
     """Faults are in the first cluster, and the second one's peer is asked."""
 

@@ -189,7 +189,7 @@ class Documents(unittest.TestCase):
         return text.split("\n## Promises and their tests")[1].split("\n## ")[0]
 
     def test_manifests_name_this_version(self):
-        self.assertEqual(list(version.outdated()), [], "run: cd Tests && python3 -m lab.version")
+        self.assertEqual(list(version.outdated()), [], "run: cd deploy && python3 -m artifacts.version")
 
     def test_one_command_applies_every_manifest(self):
         folder = ROOT / "deploy" / "kubernetes"

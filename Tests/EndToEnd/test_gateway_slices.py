@@ -2,10 +2,11 @@
 revocation, the schedule of rotation, and a machine that cannot have a gateway."""
 
 import json
-import os
 import socket
 import time
 import unittest
+
+import pytest
 
 from lab import clusters, demo, namespaces
 from streams import Datagrams, Stream
@@ -15,7 +16,6 @@ STREAM = "stream.shop.svc.slice.local"
 # Every gateway a process of its own.
 EACH = dict.fromkeys("abc", 1)
 # The shortest interval that a slice may have is 10 minutes: only for long runs.
-LONG = os.environ.get("STARLING_LONG_TESTS")
 
 
 class GatewaySlices(unittest.TestCase):
@@ -178,7 +178,7 @@ class GatewaySlices(unittest.TestCase):
             ["setpriv", "--bounding-set", "-net_admin", "--inh-caps", "-net_admin"],
             "creating the TUN device sl-blue needs CAP_NET_ADMIN")
 
-    @unittest.skipUnless(LONG, "takes 11 minutes: set STARLING_LONG_TESTS")
+    @pytest.mark.slow
     def test_certificates_rotate_on_the_slices_schedule_under_a_stream(self):
         with clusters.Lab(gateway_processes=EACH) as lab:
             self.form(lab, "  rotation: {interval: 10m, overlap: 10s}\n")

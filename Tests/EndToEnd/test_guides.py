@@ -1,19 +1,12 @@
-"""The commands of the tour, the tutorial and the how-to pages work as they are written (see lab/guides.py).
-
-how-to/two-clusters.md needs two clusters without Starling and without a namespace `shop`. It installs and removes both:
-
-    STARLING_TEST_CONTEXTS=eu,us STARLING_TEST_REGISTRY=registry.example.org \\
-      python3 Tests/EndToEnd/run.py --file test_guides.py two_clusters
-"""
+"""The commands of the tour, the tutorial and the how-to pages work as they are written (see lab/guides.py)."""
 
 import os
-import shutil
-import tempfile
 import unittest
 
-from lab import clusters, guides, namespaces
+import pytest
 
-CONTEXTS = os.environ.get("STARLING_TEST_CONTEXTS")
+from lab import clusters, guides, installed, namespaces
+
 UNSUPPORTED = namespaces.supported()
 
 # Each page continues with the ClusterSet that the one before it leaves.
@@ -64,17 +57,14 @@ class Guides(unittest.TestCase):
     def test_the_pages_for_hosts(self):
         guides.run_isolated(HOSTS + "".join(guides.script(f"docs/how-to/{page}.md") for page in ON_HOSTS))
 
-    @unittest.skipUnless(CONTEXTS, "STARLING_TEST_CONTEXTS is not set")
+    @pytest.mark.slow
+    @pytest.mark.usefixtures("bare")
     def test_two_clusters(self):
-        eu, us = CONTEXTS.split(",")
-        keys = tempfile.mkdtemp(prefix="starling-guide-")
-        print(f"After a failure, uninstall with STARLING_CONFIG={keys}/config.yaml STARLING_PASSPHRASE=only-for-this-test")
+        eu, us = installed.contexts()[:2]
         environment = dict(
             os.environ, EU=eu, US=us, REGISTRY=os.environ["STARLING_TEST_REGISTRY"],
-            PATH=f"{clusters.binaries()}:{os.environ['PATH']}", STARLING_CONFIG=f"{keys}/config.yaml",
-            STARLING_PASSPHRASE="only-for-this-test")
+            PATH=f"{clusters.binaries()}:{os.environ['PATH']}")
         print(guides.run("set -v\n" + guides.script("docs/how-to/two-clusters.md"), environment, timeout=1200))
-        shutil.rmtree(keys)
 
 
 if __name__ == "__main__":

@@ -1,9 +1,10 @@
-"""Two clusters with real API servers, and peers that have the rights of deploy/kubernetes there. Names the servers:
-STARLING_TEST_KUBECONFIGS, two of them (admin rights, the MCS CRDs installed)."""
+"""Two clusters with real API servers, and peers that have the rights of deploy/kubernetes there."""
 
 import json
 import sys
 import unittest
+
+import pytest
 
 from lab.clusters import eventually
 from lab.kubernetes_api import kubeconfigs
@@ -11,6 +12,7 @@ from lab.kubernetes_lab import NAMESPACE, SLICE, KubernetesLab, export_batches
 from lab.member_key import MemberKey
 
 
+@pytest.mark.usefixtures("api_servers")
 class Kubernetes(unittest.TestCase):
     def setUp(self):
         if len(kubeconfigs()) < 2:

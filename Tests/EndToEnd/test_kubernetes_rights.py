@@ -1,13 +1,18 @@
 """An attacker in a Pod of Starling, at its cluster's real API server: what RBAC and the policies in
-deploy/kubernetes refuse. Names the servers: STARLING_TEST_KUBECONFIGS (admin rights, the MCS CRDs installed)."""
+deploy/kubernetes refuse."""
 
 import copy
 import re
 import sys
 import unittest
 
+import pytest
+
 from lab.clusters import eventually
+from lab.kube.traits import Traits
 from lab.kubernetes_api import API, Kubeconfig, install, kubeconfigs
+
+pytestmark = pytest.mark.clusters(Traits("a", nodes=0))
 
 HOME, SHOP = "starling-system", "shop"
 APPLY = "application/apply-patch+yaml"
@@ -65,11 +70,10 @@ def gateway(images):
         "template": {"metadata": {"labels": labels}, "spec": pod}})
 
 
+@pytest.mark.usefixtures("api_servers")
 class TakenOver(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        if not kubeconfigs():
-            raise unittest.SkipTest("STARLING_TEST_KUBECONFIGS names no API server")
         cls.admin = API(Kubeconfig(kubeconfigs()[0]))
         install(kubeconfigs()[0])
         cls.admin.apply("Namespace", "", SHOP, labels={"starling.dev/slice": "blue"})

@@ -1,9 +1,11 @@
-"""Case S9: one ready Pod is left, and other clusters take over. `test_disruptions.py` explains the real clusters."""
+"""Case S9: one ready Pod is left, and other clusters take over."""
 
 import json
 import subprocess
 import time
 import unittest
+
+import pytest
 
 from lab import clusters, demo, installed
 from lab.fleet import FleetCase
@@ -31,7 +33,8 @@ class Names(FleetCase):
         serves(3, "c 67% (spillover to region)")
 
 
-@unittest.skipUnless(len(contexts()) >= 2, "STARLING_TEST_CONTEXTS does not name two clusters")
+@pytest.mark.slow
+@pytest.mark.usefixtures("with_starling")
 class Pods(unittest.TestCase):
     """Both clusters export the Pods of `installed.deploy` as `api`."""
 

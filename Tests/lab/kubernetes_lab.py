@@ -131,7 +131,9 @@ class KubernetesCluster(clusters.Cluster):
     def start(self, token=None):
         run_as = (
             'chown -R "$1" "$2" && user=$1 && shift 2 && '
-            'exec setpriv --reuid="$user" --clear-groups "$@"')
+            # The programs can be in a folder that only root may enter.
+            'exec setpriv --reuid="$user" --clear-groups --inh-caps=+dac_read_search '
+            '--ambient-caps=+dac_read_search "$@"')
         # By its host's name a peer finds who it is.
         self.lab.wrapper = [
             "sh", "-c", run_as, "sh", str(self.user), str(self.directory), "env",
