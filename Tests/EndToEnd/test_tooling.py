@@ -72,3 +72,12 @@ def test_cluster_tests_say_what_a_machine_lacks(tmp_path):
         env={"PATH": str(tmp_path), "PYTHONDONTWRITEBYTECODE": "1"}, capture_output=True, text=True)
     assert done.returncode == 0 and "passed" not in done.stdout, done.stdout
     assert "this machine cannot run clusters: " in done.stdout
+
+
+@pytest.mark.parametrize("name", ["build", "demo", "lab", "lint", "prepare", "test"])
+def test_a_script_explains_itself_and_refuses_an_unknown_option(name):
+    def run(option):
+        return subprocess.run([ROOT / "deploy" / name, option], capture_output=True, text=True, timeout=120)
+    helped, refused = run("--help"), run("--unknown")
+    assert helped.returncode == 0 and helped.stdout
+    assert refused.returncode == 2 and f"deploy/{name}: " in refused.stderr
