@@ -3,8 +3,8 @@
 Instead, the user can name disposable clusters, which the tests change:
 
     STARLING_TEST_CONTEXTS      two contexts of the kubeconfig, separated by a comma; the first cluster has two nodes
-    STARLING_TEST_REGISTRY      has the images, and the tests install Starling; unset: it is installed already
-    STARLING_TEST_IMAGE         an image with python3
+    STARLING_TEST_REGISTRY      has the images. The tests install Starling and remove it again, unless it is there
+    STARLING_TEST_IMAGE         an image with python3; default: python:3-slim
     STARLING_TEST_TAG           another tag of Starling's images, to upgrade to
     STARLING_TEST_KUBECONFIGS   two API servers with the MCS CRDs and without nodes, separated by a comma
 """
@@ -43,6 +43,10 @@ def pytest_runtest_makereport(item):
     return report
 
 
+def has_starling(context):
+    return bool(installed.kubectl(context, "get", "namespace", installed.HOME, "--ignore-not-found"))
+
+
 def run_lab(request, default):
     if reason := machine.obstacle():
         pytest.skip(f"this machine cannot run clusters: {reason}")
@@ -74,6 +78,8 @@ def contexts(request):
 @pytest.fixture(scope="module")
 def bare(contexts):
     """The contexts of two clusters without Starling, and a place for keys that is not the user's own."""
+    if any(map(has_starling, contexts)):
+        pytest.skip("it installs Starling, which is in these clusters already")
     if not os.environ.get("STARLING_TEST_REGISTRY"):
         pytest.skip("it installs Starling, and STARLING_TEST_REGISTRY does not say where the images are")
     if not OF_USER:
@@ -88,8 +94,7 @@ def bare(contexts):
         print(f"To uninstall by hand: STARLING_CONFIG={keys}/config.yaml STARLING_PASSPHRASE=only-for-this-test")
         yield contexts
         for context in reversed(contexts):
-            installed.kubectl(context, "delete", "namespace", installed.NAMESPACE, "--ignore-not-found")
-            if installed.kubectl(context, "get", "namespace", installed.HOME, "--ignore-not-found"):
+            if has_starling(context):
                 assert installed.starling("uninstall", "--context", context, "--yes") == 0
     shutil.rmtree(keys)
 
@@ -97,10 +102,12 @@ def bare(contexts):
 @pytest.fixture(scope="module")
 def with_starling(request, contexts):
     """The contexts of two clusters after `starling install`."""
-    if registry := os.environ.get("STARLING_TEST_REGISTRY"):
+    if not all(map(has_starling, contexts)):
         both = [f"--context={context}" for context in request.getfixturevalue("bare")]
-        assert installed.starling("install", *both, "--registry", registry) == 0
-    return contexts
+        assert installed.starling("install", *both, "--registry", os.environ["STARLING_TEST_REGISTRY"]) == 0
+    yield contexts
+    for context in contexts if OF_USER else []:
+        installed.kubectl(context, "delete", "namespace", installed.NAMESPACE, "--ignore-not-found")
 
 
 @pytest.fixture(scope="module")

@@ -2,7 +2,6 @@
 
 import json
 import pathlib
-import shutil
 import subprocess
 import tempfile
 import unittest
@@ -11,6 +10,7 @@ import yaml
 
 from lab import clusters
 from lab.kube import programs
+from lab.kube.shell import LabError
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[2] / "deploy"
 CHART = DEPLOY / "chart"
@@ -30,9 +30,10 @@ class Chart(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        if not shutil.which("micromamba"):
-            raise unittest.SkipTest(programs.NO_MICROMAMBA)
-        cls.folder = programs.clients()
+        try:
+            cls.folder = programs.clients()
+        except LabError as error:
+            raise unittest.SkipTest(f"the chart was NOT TESTED: {error}")
 
     def tool(self, name, *arguments):
         return subprocess.run([self.folder / name, *map(str, arguments)], capture_output=True, text=True)

@@ -12,7 +12,7 @@ import tarfile
 import pytest
 
 from artifacts import distribution, image_layout, ipsec_mb, linked, notices, swift_packages
-from lab import built_images, clusters
+from lab import built_images, clusters, namespaces
 
 NAMES = ["starling", "starling-node"]
 NOTICES = f"usr/share/doc/starling/{notices.NAME}"
@@ -43,6 +43,8 @@ def unpack(path: pathlib.Path) -> Files:
 
 @pytest.fixture(scope="module")
 def images() -> dict[str, Files]:
+    if reason := namespaces.supported():
+        pytest.skip(f"images are checked in namespaces: {reason}")
     return {name: unpack(built_images.archives() / f"{name}.tar") for name in NAMES}
 
 

@@ -95,11 +95,9 @@ def main() -> int:
             programs.build_starling()
             timeline = Timeline(say)
             say(f"{'total':>9} {'step':>9}")
-            with timeline.step("download", f"Kubernetes {programs.KUBERNETES} is on this machine"):
-                world.download()
             with timeline.step("images", "Starling's images are made"):
                 built_images.archives()
-            with timeline.step("clusters", "the clusters eu (two nodes) and us run, with the same Pod range"):
+            with timeline.step("clusters", f"Kubernetes {programs.KUBERNETES} runs in eu (two nodes) and in us"):
                 lab = stack.enter_context(world.started([Traits("eu", nodes=2), Traits("us")]))
             try:
                 show(lab, timeline)

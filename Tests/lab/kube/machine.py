@@ -32,7 +32,7 @@ PROBES = {
 
 @functools.cache
 def obstacle() -> str | None:
-    """Why this machine cannot run clusters; None if it can."""
+    """Why this machine cannot run clusters; None if it can. The first call downloads Kubernetes."""
     reason: str | None = namespaces.supported()
     if reason:
         return reason
@@ -43,7 +43,7 @@ def obstacle() -> str | None:
         return f"STARLING_LAB_DISKS: {DISKS} is not a folder"
     if shutil.disk_usage(DISKS).free < FREE_BYTES:
         found.append(f"{DISKS} has less than {FREE_BYTES >> 30} GiB free; STARLING_LAB_DISKS names another folder")
-    return "; ".join(found) or _failed_probe()
+    return "; ".join(found) or _failed_probe() or _failed_download()
 
 
 def require() -> None:
@@ -65,6 +65,16 @@ def _failed_probe() -> str | None:
         return f"cgroups cannot be created: {error}"
     finally:
         cgroups.remove(name)
+    return None
+
+
+def _failed_download() -> str | None:
+    try:
+        programs.clients()
+        programs.servers()
+        programs.debian()
+    except LabError as error:
+        return f"its programs could not be downloaded: {error}"
     return None
 
 

@@ -41,6 +41,7 @@ class Node:
             with contextlib.suppress(FileNotFoundError):
                 shutil.copy(f"/etc/{file}", self.disk / "etc")
         self.mount("/dev", "/dev", writable=True)
+        self.mount("/etc/alternatives", "/etc/alternatives")
         for system in map(pathlib.Path, ("/usr", "/bin", "/sbin", "/lib", "/lib64")):
             if system.is_symlink():
                 (self.disk / system.name).symlink_to(system.readlink())

@@ -8,6 +8,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import sys
 from collections.abc import Callable
 
 from .shell import LabError, run
@@ -40,6 +41,7 @@ def _conda(name: str, packages: list[str]) -> pathlib.Path:
     def make(folder: pathlib.Path) -> None:
         if not shutil.which("micromamba"):
             raise LabError(NO_MICROMAMBA)
+        print(f"downloading {', '.join(packages)}", file=sys.stderr)
         run("micromamba", "create", "--yes", "--quiet", "--prefix", folder, "--override-channels",
             "--channel", "conda-forge", *packages, timeout=1800)
     return cached(name, packages, make) / "bin"

@@ -70,9 +70,9 @@ class World:
 
     def describe(self) -> str:
         """How to use the clusters from another terminal."""
-        cluster = next(iter(self.clusters.values()))
+        nodes = [node.name for cluster in self.clusters.values() for node in cluster.nodes]
         rows = [("admin", f"a shell with kubectl, helm and starling; the contexts are {', '.join(self.clusters)}")]
-        rows += [(f"on-{node.name}", "a shell on that node; logs are in /var/log") for node in cluster.nodes[:1]]
+        rows += [(f"on-{node}", "a shell on that node; try `ctr -n k8s.io containers ls` and /var/log") for node in nodes]
         lines = [f"  {self.folder}/{script:<8}  # {what}" for script, what in rows]
         if self.registry:
             lines += [f"  Starling's images: --registry {registry.ADDRESS}. Busybox and Python: {images.TOOLBOX}."]
@@ -89,8 +89,7 @@ def started(described: Sequence[Traits]) -> Iterator[World]:
     Raises LabError if the machine cannot run them, or one does not start."""
     machine.require()
     has_nodes = any(traits.nodes for traits in described)
-    # Downloads come first: nothing is reachable from the admin's machine.
-    download()
+    # The images come first: no mirror is reachable from the admin's machine.
     archives = built_images.archives() if has_nodes else None
     _remove_abandoned()
     with contextlib.ExitStack() as stack:
@@ -136,14 +135,6 @@ def _push(archives: pathlib.Path, target: registry.Registry) -> None:
             target.push(archive, f"{archive.stem}:{tag}")
 
 
-def download() -> None:
-    """Gets the programs, and makes the small images, unless the build folder has them."""
-    programs.clients()
-    programs.servers()
-    programs.debian()
-    images.archives()
-
-
 @contextlib.contextmanager
 def _folder() -> Iterator[pathlib.Path]:
     """A folder whose name the lab's namespace and cgroups also have. It is locked as long as its process lives."""
@@ -162,7 +153,8 @@ def _remove_abandoned() -> None:
     for path in machine.DISKS.glob(f"{PREFIX}*/lock"):
         with contextlib.suppress(OSError), open(path) as lock:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            _remove(path.parent)
+            if path.parent.lstat().st_uid == os.geteuid():
+                _remove(path.parent)
 
 
 def _remove(folder: pathlib.Path) -> None:
