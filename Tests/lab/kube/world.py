@@ -72,7 +72,7 @@ class World:
         """How to use the clusters from another terminal."""
         nodes = [node.name for cluster in self.clusters.values() for node in cluster.nodes]
         rows = [("admin", f"a shell with kubectl, helm and starling; the contexts are {', '.join(self.clusters)}")]
-        rows += [(f"on-{node}", "a shell on that node; try `ctr -n k8s.io containers ls` and /var/log") for node in nodes]
+        rows += [(f"on-{node}", "a shell on that node, with `ctr -n k8s.io` and /var/log") for node in nodes]
         lines = [f"  {self.folder}/{script:<8}  # {what}" for script, what in rows]
         if self.registry:
             lines += [f"  Starling's images: --registry {registry.ADDRESS}. Busybox and Python: {images.TOOLBOX}."]
