@@ -25,7 +25,7 @@ def release(request):
 
 
 @pytest.fixture
-def lab():
+def hosts():
     if reason := namespaces.supported():
         pytest.skip(f"stored peers need namespaces for their addresses: {reason}")
     if not clock.compiler():
@@ -35,8 +35,8 @@ def lab():
 
 
 @pytest.fixture
-def copy(lab, release):
-    return stored.Copy(lab, release / "stored", FIVE_YEARS)
+def copy(hosts, release):
+    return stored.Copy(hosts, release / "stored", FIVE_YEARS)
 
 
 def start(peer):
@@ -144,8 +144,8 @@ def test_manifests_signed_files_and_keys_work(copy):
         assert [value["author"] for value in stored.registers(peer)["slice/blue/dns"]] == [public(name)]
 
 
-def test_an_unused_token_admits_its_cluster(lab, release):
-    copy = stored.Copy(lab, release / "stored", age=600)  # A token lives for an hour.
+def test_an_unused_token_admits_its_cluster(hosts, release):
+    copy = stored.Copy(hosts, release / "stored", age=600)  # A token lives for an hour.
     sponsor = copy.peer("eu-1")
     start(sponsor)
     joining = copy.cluster("ap-1")
