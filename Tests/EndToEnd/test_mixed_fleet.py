@@ -23,7 +23,7 @@ pytestmark = [
 
 
 @pytest.fixture
-def lab():
+def hosts():
     if reason := namespaces.supported():
         pytest.skip(f"no traffic without namespaces: {reason}")
     with contextlib.closing(clusters.Lab()) as made:
@@ -34,11 +34,11 @@ def programs(folder):
     return unittest.mock.patch.dict(os.environ, STARLING_BIN=str(folder))
 
 
-def add_site(lab, name, sponsor=None):
+def add_site(hosts, name, sponsor=None):
     """A site whose web server answers with the site's name, exported under that name."""
-    site = lab.cluster(name)
+    site = hosts.cluster(name)
     host, address = site.workload("shop")
-    lab.spawn(host, [sys.executable, str(demo.WEB), "8080", name])
+    hosts.spawn(host, [sys.executable, str(demo.WEB), "8080", name])
     site.export("shop", name, 8080, [address], demo.SLICE)
     site.start((sponsor or site).cli("token", "create", "--cluster", name).strip())
     site.wait_joined(DEADLINE)
@@ -63,8 +63,8 @@ def assert_reaches(client, service, server):
     assert clusters.eventually(answer, DEADLINE, f"{client.name} reaches {service}", 0.2) == (200, f"{server.name}\n")
 
 
-def assert_all_reach_all(lab):
-    for client, server in itertools.permutations(lab.clusters.values(), 2):
+def assert_all_reach_all(hosts):
+    for client, server in itertools.permutations(hosts.clusters.values(), 2):
         assert_reaches(client, server.name, server)
 
 
@@ -92,28 +92,28 @@ def assert_cli_works(site, ttl):
 
 
 @pytest.mark.parametrize("old", OLD or [None])
-def test_old_and_new_sites_share_a_slice(lab, old):
+def test_old_and_new_sites_share_a_slice(hosts, old):
     with programs(old):
-        lab.cli("init", "--name", "mixed", "--out", lab.directory / "admin")
-        kept = add_site(lab, "kept")
-        upgraded = add_site(lab, "upgraded", kept)
+        hosts.cli("init", "--name", "mixed", "--out", hosts.directory / "admin")
+        kept = add_site(hosts, "kept")
+        upgraded = add_site(hosts, "upgraded", kept)
         apply(kept)
-    assert_all_reach_all(lab)
+    assert_all_reach_all(hosts)
 
     upgraded.kill(signal.SIGTERM)
     upgraded.start()
     upgraded.wait_joined(DEADLINE)
-    fresh = add_site(lab, "fresh", upgraded)
+    fresh = add_site(hosts, "fresh", upgraded)
     clusters.eventually(
-        lambda: all(site.api("/v1/status")["clusters"]["alive"] == 3 for site in lab.clusters.values()),
+        lambda: all(site.api("/v1/status")["clusters"]["alive"] == 3 for site in hosts.clusters.values()),
         DEADLINE, "each site hears the others", 0.2)
     apply(fresh)
-    assert_all_reach_all(lab)
+    assert_all_reach_all(hosts)
     assert_follows_exports(kept, fresh)
     assert_follows_exports(fresh, kept)
 
     with programs(old):
         assert_cli_works(fresh, ttl="3s")
     assert_cli_works(kept, ttl="4s")
-    assert_all_reach_all(lab)
-    assert [site.api("/v1/conflicts") for site in lab.clusters.values()] == [[], [], []]
+    assert_all_reach_all(hosts)
+    assert [site.api("/v1/conflicts") for site in hosts.clusters.values()] == [[], [], []]
