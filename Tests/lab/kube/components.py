@@ -25,7 +25,7 @@ def pod_range(traits: Traits, node: Node) -> str:
 
 def add_common(node: Node, credentials: Credentials) -> None:
     node.mount(programs.servers(), "/opt/lab/kubernetes")
-    node.mount(programs.debian() / "bin", "/opt/lab/debian")
+    node.mount(programs.debian() / "bin", "/usr/local/bin")
     node.mount(credentials.folder, PKI)
 
 

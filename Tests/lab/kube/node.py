@@ -14,7 +14,7 @@ from . import cgroups, network
 from .shell import LabError, run
 
 BOOT = pathlib.Path(__file__).with_name("boot.sh")
-PATH = "/opt/lab/kubernetes:/opt/lab/debian:/usr/sbin:/usr/bin:/sbin:/bin"
+PATH = "/opt/lab/kubernetes:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 FOLDERS = ["etc/lab/components", "etc/lab/stopped", "mnt", "proc", "run", "sys", "tmp", "var/lib", "var/log"]
 # What the programs below the machine's /usr need of its /etc.
 SHARED_FILES = ["group", "ld.so.cache", "os-release", "passwd", "protocols", "services"]
