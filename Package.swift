@@ -149,7 +149,8 @@ let package = Package(
     core("Tunnel", ["Base"], computes: true),
     core("Kubernetes", ["Base", "Slices"]),
     core("Installer", ["Base", "Kubernetes", "Slices"]),
-    core("Nodes", ["Base", "Kubernetes", "Slices"]),
+    core("Netlink", ["Base"]),
+    core("Nodes", ["Base", "Kubernetes", "Netlink", "Slices"]),
     core(
       "Peer", ["Base", "Membership", "Replication", "SetReconciliation", "Slices"], computes: true),
     core("Diagnosis", ["Base", "Kubernetes", "Naming", "Nodes", "Slices", "Tunnel"]),
@@ -166,6 +167,7 @@ let package = Package(
 
     // The adapters. X decides, XIO does; each outside library is used by one of them.
     adapter("POSIX", ["Base"], []),
+    adapter("NetlinkIO", ["Netlink", "POSIX"], []),
     adapter(
       "Host", ["Base", "POSIX"],
       [
@@ -294,7 +296,7 @@ let package = Package(
 
     // Nodes: an adapter layer of its own, since a plugin that runs for every Pod cannot carry the others.
     .target(
-      name: "NodeHost", dependencies: ["Base", "CNode", "Nodes", "POSIX"],
+      name: "NodeHost", dependencies: ["Base", "CNode", "Netlink", "NetlinkIO", "Nodes", "POSIX"],
       swiftSettings: settings),
     .executableTarget(
       name: "starling-node", dependencies: ["Base", "NodeHost", "Nodes", "POSIX", "Slices"],

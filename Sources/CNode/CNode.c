@@ -3,8 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/netlink.h>
-#include <linux/rtnetlink.h>
 #include <netinet/in.h>
 #include <sched.h>
 #include <sys/mman.h>
@@ -17,14 +15,6 @@
 #define STARLING_NSFS_MAGIC 0x6e736673
 
 int starling_node_enter(int file) { return setns(file, CLONE_NEWNET) < 0 ? -errno : 0; }
-
-int starling_node_netlink(void) {
-  int file = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
-  if (file < 0) return -errno;
-  struct timeval wait = {.tv_sec = 5};
-  setsockopt(file, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof wait);
-  return file;
-}
 
 int starling_node_echo_socket(int family) {
   int file = family == 4 ? socket(AF_INET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, IPPROTO_ICMP)

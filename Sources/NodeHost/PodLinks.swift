@@ -1,5 +1,7 @@
 internal import Base
 internal import Glibc
+internal import Netlink
+internal import NetlinkIO
 public import Nodes
 internal import POSIX
 

@@ -1,4 +1,5 @@
 public import Base
+internal import Netlink
 
 /// The link between the node's own network and the agent's: what has to be on its two ends, and how it
 /// gets there again after another program removed it.

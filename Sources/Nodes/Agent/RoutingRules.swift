@@ -1,4 +1,5 @@
 public import Base
+internal import Netlink
 
 /// Policy routing rules that send the ranges of slices to the main table, where their routes are.
 ///

@@ -113,6 +113,12 @@ public enum LinkRequests {
     return message.bytes
   }
 
+  public static var links: [UInt8] {
+    var message = NetlinkMessage(NetlinkNumbers.getLink, flags: NetlinkNumbers.dump)
+    interfaceInfo(&message, index: 0, up: false)
+    return message.bytes
+  }
+
   public static func addresses(_ of: IPAddress.Family) -> [UInt8] {
     var message = NetlinkMessage(NetlinkNumbers.getAddress, flags: NetlinkNumbers.dump)
     message.append(family(of))

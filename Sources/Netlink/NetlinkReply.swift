@@ -8,7 +8,9 @@ public enum NetlinkReply: Hashable, Sendable {
   case link(Link)
   case address(IPAddress, index: UInt32)
   case route(Route)
-  case other
+  case rule(RoutingRule)
+  /// A message of another kind, without its header.
+  case other(type: UInt16, body: [UInt8])
 
   public struct Link: Hashable, Sendable {
     public var index: UInt32
@@ -16,12 +18,16 @@ public enum NetlinkReply: Hashable, Sendable {
     public var hardware: [UInt8]
     public var mtu: Int
     public var isUp: Bool
+    /// The driver of a virtual device, such as `bridge`; empty for others.
+    public var kind: String
   }
 
   public struct Route: Hashable, Sendable {
     public var destination: IPPrefix
     public var hop: IPAddress?
     public var index: UInt32
+    /// Whether it leads to the machine itself.
+    public var isLocal: Bool
   }
 
   /// The messages of one datagram; a truncated or malformed one ends the list.
@@ -39,30 +45,31 @@ public enum NetlinkReply: Hashable, Sendable {
   }
 
   private static func read(_ type: UInt16, _ body: [UInt8]) -> NetlinkReply {
+    let other = NetlinkReply.other(type: type, body: body)
     switch type {
     case NetlinkNumbers.error:
-      guard let code = number(body, 0, 4) else { return .other }
+      guard let code = number(body, 0, 4) else { return other }
       return .result(-Int32(truncatingIfNeeded: code))
     case NetlinkNumbers.done: return .done
-    case NetlinkNumbers.newLink: return link(body) ?? .other
-    case NetlinkNumbers.newAddress: return address(body) ?? .other
-    case NetlinkNumbers.newRoute: return route(body) ?? .other
-    default: return .other
+    case NetlinkNumbers.newLink: return link(body) ?? other
+    case NetlinkNumbers.newAddress: return address(body) ?? other
+    case NetlinkNumbers.newRoute: return route(body) ?? other
+    case NetlinkNumbers.newRule: return RoutingRule(body).map { .rule($0) } ?? other
+    default: return other
     }
   }
 
   private static func link(_ body: [UInt8]) -> NetlinkReply? {
     guard let index = number(body, 4, 4), let flags = number(body, 8, 4) else { return nil }
     let attributes = attributes(body, from: 16)
-    let name = attributes[LinkRequests.nameAttribute].map {
-      String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self)
-    }
+    let name = attributes[LinkRequests.nameAttribute].map(text)
+    let kind = attributes[LinkRequests.linkInfo].flatMap { Self.attributes($0, from: 0)[1] }
     let mtu = attributes[LinkRequests.mtuAttribute].flatMap { number($0, 0, 4) }
     return .link(
       Link(
         index: UInt32(index), name: name ?? "",
         hardware: attributes[LinkRequests.hardwareAttribute] ?? [], mtu: mtu ?? 0,
-        isUp: flags & 1 != 0))
+        isUp: flags & 1 != 0, kind: kind.map(text) ?? ""))
   }
 
   private static func address(_ body: [UInt8]) -> NetlinkReply? {
@@ -84,11 +91,16 @@ public enum NetlinkReply: Hashable, Sendable {
     return .route(
       Route(
         destination: destination, hop: attributes[5].flatMap { IPAddress(bytes: $0) },
-        index: UInt32(index)))
+        index: UInt32(index), isLocal: body[7] == RouteRequests.localType))
+  }
+
+  /// Returns a string attribute without its zero byte.
+  public static func text(_ bytes: [UInt8]) -> String {
+    String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
   }
 
   /// The first of each type.
-  private static func attributes(_ bytes: [UInt8], from start: Int) -> [UInt16: [UInt8]] {
+  public static func attributes(_ bytes: [UInt8], from start: Int) -> [UInt16: [UInt8]] {
     var out: [UInt16: [UInt8]] = [:]
     var offset = start
     while let length = number(bytes, offset, 2), let type = number(bytes, offset + 2, 2),
@@ -102,7 +114,7 @@ public enum NetlinkReply: Hashable, Sendable {
   }
 
   /// Little-endian; `nil` behind the end.
-  private static func number(_ bytes: [UInt8], _ offset: Int, _ count: Int) -> Int? {
+  static func number(_ bytes: [UInt8], _ offset: Int, _ count: Int) -> Int? {
     guard offset >= 0, offset + count <= bytes.count else { return nil }
     return (0..<count).reduce(0) { $0 | Int(bytes[offset + $1]) << (8 * $1) }
   }

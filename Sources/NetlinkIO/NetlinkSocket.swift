@@ -1,16 +1,28 @@
-internal import CNode
 internal import Glibc
-public import Nodes
+public import Netlink
 public import POSIX
 
-/// Asks the kernel about the links of the namespace that it was opened in.
+/// Asks the kernel about the network of the namespace that it was opened in.
 public struct NetlinkSocket: ~Copyable {
   private let file: Descriptor
 
-  public init() throws(SystemError) {
-    let number = starling_node_netlink()
-    guard number >= 0 else { throw SystemError("netlink", -number) }
-    file = Descriptor(number)
+  /// The protocols of `linux/netlink.h`.
+  public enum Family: Int32, Sendable {
+    case route = 0
+    case netfilter = 12
+  }
+
+  public init(_ family: Family = .route) throws(SystemError) {
+    file = try Self.open(family)
+    var wait = timeval(tv_sec: 5, tv_usec: 0)
+    setsockopt(file.number, SOL_SOCKET, SO_RCVTIMEO, &wait, socklen_t(MemoryLayout<timeval>.size))
+  }
+
+  static func open(_ family: Family) throws(SystemError) -> Descriptor {
+    let type = Int32(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue)
+    let number = socket(AF_NETLINK, type, family.rawValue)
+    guard number >= 0 else { throw SystemError("netlink") }
+    return Descriptor(number)
   }
 
   /// Sends, and gives everything up to the kernel's verdict.
