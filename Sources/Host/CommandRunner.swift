@@ -1,5 +1,11 @@
 internal import Subprocess
 
+#if canImport(Glibc)
+  internal import Glibc
+#elseif canImport(Musl)
+  internal import Musl
+#endif
+
 /// Runs a program of the system with text on its standard input.
 package enum CommandRunner {
   static let outputLimit = 64 << 20
@@ -16,10 +22,16 @@ package enum CommandRunner {
       let result = try await Subprocess.run(
         .path(path), arguments: Arguments(arguments), input: .string(input),
         output: .string(limit: outputLimit), error: .string(limit: outputLimit))
-      guard result.terminationStatus.isSuccess else {
-        throw CommandError(command: name, reason: result.standardError)
+      let said = result.standardError
+      switch result.terminationStatus {
+      case .exited(0):
+        return result.standardOutput
+      case .exited(let status):
+        throw CommandError(command: name, reason: said.isEmpty ? "exit status \(status)" : said)
+      case .signaled(let signal):
+        let end = "died by signal \(signal) (\(String(cString: strsignal(signal))))"
+        throw CommandError(command: name, reason: said.isEmpty ? end : "\(end): \(said)")
       }
-      return result.standardOutput
     } catch let error as CommandError {
       throw error
     } catch {
