@@ -130,6 +130,7 @@ public struct GatewayPlanner: Sendable {
         addresses: [.init(address, prefixLength: device.cidr.length)],
         localBlocks: [device.block], qos: TunnelQoS(device.qos), isShared: isShared,
         identity: leaf)
+      slice.isClosed = true
       if let prefix = device.ipv6Cidr {
         slice.addresses.append(
           .init(prefix.embedding(address), prefixLength: prefix.embedding(device.cidr).length))

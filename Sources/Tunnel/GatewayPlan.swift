@@ -30,6 +30,10 @@ public struct TunnelSliceConfig: Hashable, Sendable {
   public var qos: TunnelQoS?
   /// Several gateways of this machine have the device, and a part of its flows each.
   public var isShared: Bool
+  /// No port of `addresses` answers other clusters: see `ClosedAddresses`.
+  public var isClosed = false
+  /// The families in which the device has to forward; `nil`: another program sees to that.
+  public var forwarded: Set<IPAddress.Family>?
   public var identity: TunnelIdentity
 
   public struct Assignment: Hashable, Sendable {

@@ -9,6 +9,8 @@ public enum PacketRefusal: Hashable, Sendable {
   case clusterLost
   /// The packet is larger than the slice's paths carry: `mtu` bytes, with all inner headers.
   case tooBig(mtu: Int)
+  /// It came from a tunnel, for one of the `ClosedAddresses`.
+  case closedPort
 }
 
 /// Makes the ICMP errors for inner packets that go no further (RFC 792, RFC 1812 section 4.3, RFC 4443),
@@ -97,6 +99,7 @@ public struct PacketAnswers: Sendable {
     switch refusal {
     case .noRoute: (0x0300, 0)
     case .clusterLost: (0x0301, 0)
+    case .closedPort: (0x0303, 0)
     case .tooBig(let mtu): (0x0304, UInt32(UInt16(clamping: mtu)))
     }
   }
@@ -106,6 +109,7 @@ public struct PacketAnswers: Sendable {
   private static func messageV6(_ refusal: PacketRefusal) -> (UInt16, UInt32) {
     switch refusal {
     case .noRoute, .clusterLost: (0x0100, 0)
+    case .closedPort: (0x0104, 0)
     case .tooBig(let mtu): (0x0200, UInt32(clamping: mtu))
     }
   }

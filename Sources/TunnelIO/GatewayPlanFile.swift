@@ -89,7 +89,7 @@ public struct GatewayPlanFile: Hashable, Sendable {
   }
 
   private static func slice(_ text: Text.Slice) throws(GatewayError) -> TunnelSliceConfig {
-    TunnelSliceConfig(
+    var config = TunnelSliceConfig(
       slice: text.slice, device: text.device,
       addresses: try text.addresses.map { text throws(GatewayError) in
         try parse("addresses", text) { assignment($0) }
@@ -100,6 +100,9 @@ public struct GatewayPlanFile: Hashable, Sendable {
       mtu: text.mtu ?? 1420, qos: text.qos.map(Self.qos), isShared: text.shared ?? false,
       identity: TunnelIdentity(
         certificate: Array(text.certificate), privateKey: Array(text.privateKey)))
+    config.isClosed = text.closed ?? false
+    config.forwarded = text.forwarded.map { Set($0.map { $0 == .ipv4 ? .v4 : .v6 }) }
+    return config
   }
 
   private static func peer(_ text: Text.Peer) throws(GatewayError) -> TunnelPeerConfig {
@@ -171,6 +174,8 @@ public struct GatewayPlanFile: Hashable, Sendable {
       var mtu: Int?
       var qos: QoS?
       var shared: Bool?
+      var closed: Bool?
+      var forwarded: [Family]?
       /// X.509 DER, and its private key.
       var certificate: Data
       var privateKey: Data
@@ -183,10 +188,14 @@ public struct GatewayPlanFile: Hashable, Sendable {
         mtu = config.mtu
         qos = config.qos.map(QoS.init)
         shared = config.isShared ? true : nil
+        closed = config.isClosed ? true : nil
+        forwarded = config.forwarded?.sorted().map { $0 == .v4 ? .ipv4 : .ipv6 }
         certificate = Data(config.identity.certificate)
         privateKey = Data(config.identity.privateKey)
       }
     }
+
+    enum Family: String, Codable { case ipv4, ipv6 }
 
     struct QoS: Codable {
       var ceilingKbps: Int?

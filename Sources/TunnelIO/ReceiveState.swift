@@ -15,6 +15,7 @@ struct ReceiveState: ~Copyable {
   /// By device number.
   private var devices = [Device](repeating: Device(), count: GatewayLimits.devices)
   private var coalescer = Coalescer()
+  private var answers: PacketAnswers
   /// By session slot, from where its packets come.
   private var sources: [Source] = []
   /// Datagrams to relay.
@@ -25,6 +26,9 @@ struct ReceiveState: ~Copyable {
     var descriptor: Int32 = -1
     var mergesUDP = false
     var mtu = 0
+    var closed = ClosedAddresses()
+    /// Takes the answers to what `closed` refuses.
+    var replies: Int32 = -1
   }
 
   private struct Source {
@@ -38,12 +42,19 @@ struct ReceiveState: ~Copyable {
 
   init(seed: UInt64) {
     limiter = .tunnel(secret: seed)
+    answers = PacketAnswers(key: seed)
   }
 
   /// Where the packets of a slice go from now on; `nil`: nowhere.
-  mutating func setDevice(_ device: TunnelDevice?, mtu: Int, number: Int) {
+  mutating func setDevice(
+    _ device: TunnelDevice?, _ config: TunnelSliceConfig, mtu: Int, number: Int
+  ) {
     devices[number] =
-      device.map { Device(descriptor: $0.descriptor, mergesUDP: $0.mergesUDP, mtu: mtu) }
+      device.map {
+        Device(
+          descriptor: $0.descriptor, mergesUDP: $0.mergesUDP, mtu: mtu,
+          closed: ClosedAddresses(config), replies: $0.replies.inlet)
+      }
       ?? Device()
   }
 
@@ -131,6 +142,10 @@ struct ReceiveState: ~Copyable {
       guard origin.outer == 0 || ECN.combine(content, &inner, outer: origin.outer) else {
         return table.dropDelivered(.congestion, link: link)
       }
+      guard !devices[device].closed.refuses(bytes, inner) else {
+        refuse(content, at: devices[device], now: origin.now)
+        return table.dropDelivered(.badDestination, link: link)
+      }
       if coalescer.isFull { flush() }
       let isPartial = ticket.header.flags & PacketHeader.partialChecksum != 0
       SegmentSizeClamp.apply(content, inner, mtu: devices[device].mtu, isPartial: isPartial)
@@ -148,6 +163,16 @@ struct ReceiveState: ~Copyable {
       if !forwards.append(bytes, link: link, trafficClass: origin.outer) {
         table.dropDelivered(.queueFull, link: link)
       }
+    }
+  }
+
+  /// Answers as a closed port does, so that the sender need not wait.
+  private mutating func refuse(
+    _ content: UnsafeMutableRawBufferPointer, at device: Device, now: Instant
+  ) {
+    guard let packet = OutboundPacket(VirtioHeader(), content, mtu: device.mtu) else { return }
+    answers.answer(packet, segment: 0, .closedPort, now: now) {
+      _ = write(device.replies, $0.baseAddress, $0.count)
     }
   }
 

@@ -48,7 +48,7 @@ struct ServedSlices {
     self.linkKbps = linkKbps
     let wanted = Dictionary(configs.map { ($0.slice, $0) }, uniquingKeysWith: { first, _ in first })
     for (name, slice) in slices.sorted(by: { $0.key < $1.key }) where wanted[name] == nil {
-      receive.state.withLock { $0.setDevice(nil, mtu: 0, number: slice.number) }
+      receive.state.withLock { $0.setDevice(nil, slice.config, mtu: 0, number: slice.number) }
       slices[name] = nil
     }
     // Now, so that what waits for a slice that is gone never goes to the next one with its number.
@@ -65,7 +65,7 @@ struct ServedSlices {
     for slice in slices.values.sorted(by: { $0.number < $1.number }) where slice.isAttached {
       guard let device = slice.device else { continue }
       let isShaped = isShaped(slice)
-      for (index, queue) in device.queues.enumerated() {
+      for (index, queue) in (device.queues + [device.replies.outlet]).enumerated() {
         // One worker holds back all traffic with a rate: then the rate is that of all queues together.
         let worker = isShaped ? 0 : (slice.number + index) % transmit.count
         lists[worker].append(
@@ -105,7 +105,7 @@ struct ServedSlices {
     } catch {
       events.append(.sliceFailed(slice: name, reason: error.description))
     }
-    receive.state.withLock { $0.setDevice(device, mtu: mtu, number: slice.number) }
+    receive.state.withLock { $0.setDevice(device, slice.config, mtu: mtu, number: slice.number) }
     tellTransmit()
   }
 
@@ -160,7 +160,9 @@ struct ServedSlices {
       if let device = slice.device, slice.config.device == config.device,
         slice.config.isShared == config.isShared
       {
-        if slice.config.mtu != config.mtu || slice.config.addresses != config.addresses {
+        if slice.config.mtu != config.mtu || slice.config.addresses != config.addresses
+          || slice.config.forwarded != config.forwarded
+        {
           let isNarrowed = slice.mtu < slice.config.mtu
           slice.mtu = isNarrowed ? min(slice.mtu, config.mtu) : config.mtu
           try device.configure(config, mtu: slice.mtu)
@@ -185,7 +187,9 @@ struct ServedSlices {
     }
     slice.config = config
     slices[name] = slice
-    receive.state.withLock { $0.setDevice(slice.device, mtu: slice.mtu, number: slice.number) }
+    receive.state.withLock {
+      $0.setDevice(slice.device, config, mtu: slice.mtu, number: slice.number)
+    }
   }
 
   // MARK: What tunnels say

@@ -1,6 +1,7 @@
 internal import Base
 internal import CLinux
 internal import Glibc
+internal import POSIX
 internal import Tunnel
 
 /// The TUN device of one slice. It is there as long as this object is; a shared one as long as any
@@ -13,6 +14,8 @@ final class TunnelDevice: Sendable {
   let queues: [Int32]
   /// The kernel knows packets of several UDP datagrams (Linux 6.2).
   let mergesUDP: Bool
+  /// The way back into the tunnels for what the gateway itself answers.
+  let replies: ReplyQueue
 
   /// Makes the device in the network namespace of the calling thread, with this number of queues. A
   /// shared device has one for each gateway; so has one that was there before.
@@ -21,6 +24,7 @@ final class TunnelDevice: Sendable {
       throw .refused(
         "slice \(config.slice): MTU \(config.mtu) is not within 576 to \(GatewayLimits.largestMTU)")
     }
+    replies = try ReplyQueue()
     var cutsUDP: Int32 = 0
     var opened: [Int32] = []
     var result = -EBUSY
@@ -96,6 +100,7 @@ final class TunnelDevice: Sendable {
     // IPv6 needs the interface up before it takes addresses.
     var result = starling_link_up(name, Int32(clamping: max(mtu ?? config.mtu, least)))
     var isChanged = result > 0
+    if let families = config.forwarded { forward(families) }
     for assignment in config.addresses where result >= 0 {
       let (bytes, bits) = (assignment.address.bytes, assignment.address.family.bits)
       result = starling_link_add_address(name, bytes, bytes.count, Int32(bits))
@@ -115,6 +120,15 @@ final class TunnelDevice: Sendable {
       throw .refused("cannot set up the device \(name): \(GatewayError.text(-result))")
     }
     return isChanged
+  }
+
+  /// Without `force_forwarding` (Linux 6.17) IPv6 has one switch for the whole host, which the peer sets.
+  private func forward(_ families: Set<IPAddress.Family>) {
+    let isRouter = NetworkSetting.read("ipv4/ip_forward") != "0"
+    try? NetworkSetting.write(
+      "ipv4/conf/\(name)/forwarding", isRouter || families.contains(.v4) ? "1" : "0")
+    try? NetworkSetting.write(
+      "ipv6/conf/\(name)/force_forwarding", families.contains(.v6) ? "1" : "0")
   }
 
   private static func explain(_ code: Int32, _ name: String) -> String {

@@ -168,7 +168,8 @@ import Testing
     #expect(rules.contains("elements = { \(endpoints[0].address) : 192.168.0.1 }"))
     #expect(rules.contains("snat ip to \(node.nodeAddress)"))
     #expect(rules.contains("192.168.0.1 . tcp . 5432"))
-    #expect(rules.contains("\"sl-blue\" tcp flags syn / syn,rst,ack reject with tcp reset"))
+    #expect(
+      rules.contains("\"sl-blue\" tcp flags & (syn | rst | ack) == syn reject with tcp reset"))
   }
 
   @Test func clientsSeeTheirSlices() throws {

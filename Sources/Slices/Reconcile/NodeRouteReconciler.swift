@@ -26,6 +26,7 @@ public struct NodeSlice: Hashable, Sendable {
     twin.slice += "_6"
     (twin.cidr, twin.block) = (prefix.embedding(cidr), prefix.embedding(block))
     twin.nodeAddress = prefix.embedding(nodeAddress)
+    twin.gatewayAddress = prefix.embedding(gatewayAddress)
     return [self, twin].map { whole in
       var part = whole
       part.sources.removeAll { $0.family != whole.cidr.network.family }

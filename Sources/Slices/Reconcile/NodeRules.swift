@@ -5,7 +5,7 @@ internal import Base
 /// Translation happens once a connection, at its first packet, and conntrack keeps it; so replacing
 /// the table breaks no connection. Datagrams follow their endpoint: see `EndpointRules`.
 public enum NodeRules {
-  /// Family and name of the table. `AccessScript` has the only other one.
+  /// Family and name of the table. `AccessScript` has the one for access rules.
   public static let table = "inet starling"
 
   /// Returns the script that replaces all rules with those of these slices.
@@ -68,6 +68,9 @@ public enum NodeRules {
     let own = "\(ip) saddr @src-\(slice.slice) snat \(ip) to \(slice.nodeAddress)"
     return [
       "oifname \"\(slice.device)\" \(own)",
+      // The gateway lets only TCP and ICMP back to the device's own address.
+      "oifname \"\(slice.device)\" \(ip) saddr \(slice.gatewayAddress) meta l4proto != { tcp, icmp, icmpv6 } "
+        + "snat \(ip) to \(slice.nodeAddress)",
       "ct status dnat ct original \(ip) daddr \(slice.block) iifname != \"\(slice.device)\" \(own)",
     ]
   }
@@ -93,13 +96,13 @@ public enum NodeRules {
   /// connection.
   public static func refusal(_ match: String) -> [String] {
     [
-      "\(match) tcp flags syn / syn,rst,ack reject with tcp reset",
+      "\(match) tcp flags & (syn | rst | ack) == syn reject with tcp reset",
       "\(match) meta l4proto != tcp reject",
       "\(match) drop",
     ]
   }
 
-  /// The node itself offers nothing to a slice but replies and an echo. `starling verify` expects its refusals.
+  /// The node itself offers nothing to a slice but replies and an echo.
   private static func input(_ slice: NodeSlice) -> [String] {
     let icmp = slice.cidr.network.family == .v4 ? "icmp" : "icmpv6"
     let device = arrival(slice)
