@@ -150,6 +150,7 @@ let package = Package(
     core("Kubernetes", ["Base", "Slices"]),
     core("Installer", ["Base", "Kubernetes", "Slices"]),
     core("Netlink", ["Base"]),
+    core("Standalone", ["Base", "Slices"]),
     core("Nodes", ["Base", "Kubernetes", "Netlink", "Slices"]),
     core(
       "Peer", ["Base", "Membership", "Replication", "SetReconciliation", "Slices"], computes: true),
@@ -230,7 +231,7 @@ let package = Package(
       ]),
     adapter(
       "DiagnosisIO",
-      ["Base", "Diagnosis", "Host", "Naming", "Nodes", "POSIX", "Slices", "Sockets"],
+      ["Base", "Diagnosis", "Host", "Naming", "Netlink", "Nodes", "POSIX", "Slices", "Sockets"],
       [
         .product(name: "AsyncHTTPClient", package: "async-http-client"),
         .product(name: "Logging", package: "swift-log"),
@@ -239,8 +240,9 @@ let package = Package(
       "Daemon",
       [
         "API", "Base", "Controller", "Diagnosis", "DiagnosisIO", "Feeds", "Host", "Identity",
-        "Kubernetes", "KubernetesIO", "Membership", "Naming", "Nodes", "Peer", "PeerIO", "POSIX",
-        "Replication", "SetReconciliation", "Slices", "Sockets", "Tunnel", "TunnelIO", "Wire",
+        "Kubernetes", "KubernetesIO", "Membership", "Naming", "Netlink", "NetlinkIO", "Nodes",
+        "Peer", "PeerIO", "POSIX", "Replication", "SetReconciliation", "Slices", "Sockets",
+        "Standalone", "Tunnel", "TunnelIO", "Wire",
       ],
       [
         .product(name: "Logging", package: "swift-log"),
@@ -299,7 +301,8 @@ let package = Package(
       name: "NodeHost", dependencies: ["Base", "CNode", "Netlink", "NetlinkIO", "Nodes", "POSIX"],
       swiftSettings: settings),
     .executableTarget(
-      name: "starling-node", dependencies: ["Base", "NodeHost", "Nodes", "POSIX", "Slices"],
+      name: "starling-node",
+      dependencies: ["Base", "Netlink", "NetlinkIO", "NodeHost", "Nodes", "POSIX", "Slices"],
       swiftSettings: settings, linkerSettings: nodeExecutable),
     .executableTarget(
       name: "starling-cni", dependencies: ["Base", "NodeHost", "Nodes", "POSIX"],
@@ -345,8 +348,9 @@ let package = Package(
     tests("Tunnel", ["Base", "Simulator"], computes: true),
     tests("Kubernetes", ["Base", "Replication", "Slices"]),
     tests("Installer", ["Base", "Kubernetes", "Slices"]),
-    tests("Diagnosis", ["Base", "Slices", "Tunnel"]),
-    tests("Nodes", ["Base", "Kubernetes"]),
+    tests("Diagnosis", ["Base", "Kubernetes", "Slices", "Tunnel"]),
+    tests("Standalone", ["Base", "Netlink", "Slices"]),
+    tests("Nodes", ["Base", "Kubernetes", "Netlink"]),
     tests(
       "Peer",
       ["Base", "Membership", "Replication", "SetReconciliation", "Simulator", "Slices"],

@@ -2,6 +2,7 @@ package import Base
 package import Diagnosis
 internal import Foundation
 internal import Host
+internal import Netlink
 internal import Nodes
 package import Slices
 
@@ -83,6 +84,8 @@ package struct HostExamination: Sendable {
       for route in (try? JSON(parsing: text ?? ""))?.array ?? [] {
         let (name, device) = (route["dst"]?.string ?? "", route["dev"]?.string ?? "")
         guard let range = IPPrefix(name) ?? IPPrefix("\(name)/\(family.bits)") else { continue }
+        // The peer's own route for the time without a device.
+        guard route["protocol"]?.string != "\(GuardRules.hostOwner)" else { continue }
         let slice = slices.first { $0.cidr.contains(range) }
         if seen.insert(range).inserted, let slice, device != slice.device,
           route["protocol"] != "kernel"

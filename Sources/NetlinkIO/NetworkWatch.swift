@@ -9,15 +9,17 @@ public struct NetworkWatch: ~Copyable {
   private static let groups: [UInt32] = [1, 7, 8, 24, 11, 19, 25]
 
   public init() throws(SystemError) {
-    file = try NetlinkSocket.open(.route)
+    let file = try NetlinkSocket.open(.route)
     // `struct sockaddr_nl`: the family, a port that the kernel chooses, and a bit for each group.
-    let address = [UInt32(AF_NETLINK), 0, Self.groups.reduce(0) { $0 | 1 << ($1 - 1) }]
+    let mask = Self.groups.reduce(into: UInt32(0)) { $0 |= UInt32(1) << ($1 - 1) }
+    let address: [UInt32] = [UInt32(AF_NETLINK), 0, mask]
     let number = file.number
     let result = address.withUnsafeBytes { bytes in
       bind(
         number, bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self), socklen_t(bytes.count))
     }
     guard result == 0 else { throw SystemError("netlink") }
+    self.file = file
   }
 
   /// Becomes readable with a change.

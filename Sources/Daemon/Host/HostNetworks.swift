@@ -12,14 +12,21 @@ enum HostNetworks {
 
   /// Returns the private networks of the host's interfaces and routes, without those of slices.
   static func networks() -> [IPPrefix] {
-    let attached = interfaces().filter { !$0.key.hasPrefix(GatewayDevice.namePrefix) }
-      .flatMap(\.value.networks)
     // A shorter prefix leads to a whole site, in which slices may have their ranges.
     let routed = routes().map(\.destination).filter {
       $0.length >= ($0.network.family == .v4 ? 16 : 48)
     }
-    return ClusterRanges.hosts(among: attached.sorted() + routed.sorted())
+    return ClusterRanges.hosts(among: attached().sorted() + routed.sorted())
   }
+
+  /// Returns the networks on the host's interfaces, without those of slices.
+  static func attached() -> Set<IPPrefix> {
+    Set(
+      interfaces().filter { !$0.key.hasPrefix(GatewayDevice.namePrefix) }.flatMap(\.value.networks))
+  }
+
+  /// The addresses of all interfaces.
+  static func own() -> Set<IPAddress> { Set(interfaces().values.flatMap(\.addresses)) }
 
   /// Of all interfaces, without those of a link alone.
   static func addresses(_ family: IPAddress.Family) -> [IPAddress] {

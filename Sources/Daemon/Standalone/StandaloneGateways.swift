@@ -7,6 +7,7 @@ internal import POSIX
 internal import PeerIO
 internal import Replication
 internal import Slices
+internal import Standalone
 internal import Synchronization
 internal import Tunnel
 internal import TunnelIO
@@ -58,6 +59,19 @@ final class StandaloneGateways: Sendable {
   /// `onChange`: something happened that planning has to know.
   func open(onChange: @escaping @Sendable () -> Void) {
     state.withLock { $0.onChange = onChange }
+    open()
+  }
+
+  /// Tries again after a failure: the address may have come late, or the port may be free by now.
+  func reopen() {
+    guard state.withLock({ $0.problem != nil }) else { return }
+    open()
+    guard state.withLock({ $0.problem == nil }) else { return }
+    logger.notice("gateway started")
+    wake()
+  }
+
+  private func open() {
     guard let listen = configuration.gateway.listen else { return }
     let files = configuration.gateway.planFiles
     do {
@@ -69,9 +83,10 @@ final class StandaloneGateways: Sendable {
       for index in 0..<max(1, files.count) {
         members.append(try make(index, listen, planFile: files.isEmpty ? nil : files[index]))
       }
-      state.withLock { $0.members = members }
+      state.withLock { ($0.members, $0.problem) = (members, nil) }
     } catch {
-      state.withLock { $0.problem = "\(error)" }
+      let known = state.withLock { exchange(&$0.problem, with: "\(error)") }
+      guard known != "\(error)" else { return }
       logger.error("gateway not started", metadata: ["error": "\(error)"])
     }
   }
@@ -120,7 +135,7 @@ final class StandaloneGateways: Sendable {
 
   func stop() {
     let members = state.withLock { state in
-      defer { state.members = [] }
+      defer { (state.members, state.problem) = ([], nil) }
       return state.members
     }
     for member in members { member.runner.stop() }
@@ -224,7 +239,7 @@ final class StandaloneGateways: Sendable {
   /// - Parameter isConfirmed: `false`: the state may lack slices and tunnels that exist.
   /// - Returns: by slice, why none of them can serve it.
   func apply(
-    _ gateway: Slices.GatewayState, _ view: ClustersetView, isConfirmed: Bool
+    _ gateway: Slices.GatewayState, _ view: ClustersetView, _ needs: HostNeeds, isConfirmed: Bool
   ) -> [String: String] {
     let members = members
     guard !members.isEmpty else {
@@ -233,18 +248,21 @@ final class StandaloneGateways: Sendable {
     }
     renewCertificates(gateway, view, replicas: members.map(\.local.replica))
     let refusals = members.map {
-      $0.runner.apply(plan(gateway, view, of: $0.local.replica), isComplete: isConfirmed)
+      $0.runner.apply(plan(gateway, view, needs, of: $0.local.replica), isComplete: isConfirmed)
     }
     if refusals.contains(where: { !$0.isEmpty }) { wakeAgain() }
     return (refusals.first ?? [:]).filter { slice, _ in refusals.allSatisfy { $0[slice] != nil } }
   }
 
   private func plan(
-    _ gateway: Slices.GatewayState, _ view: ClustersetView, of replica: String
+    _ gateway: Slices.GatewayState, _ view: ClustersetView, _ needs: HostNeeds, of replica: String
   ) -> GatewayPlan {
     let leaves = state.withLock { $0.leaves.mapValues(\.identity) }
     var plan = planner.plan(
       gateway, replica: replica, leaves: leaves, isShared: members.count > 1, address: \.address)
+    for (index, slice) in plan.slices.enumerated() {
+      plan.slices[index].forwarded = needs.forwarded[slice.slice] ?? []
+    }
     plan.services = GatewayPlanner.services(view, gateway)
     plan.streamListen = configuration.gateway.streamListen.map { Self.at($0, Int(replica) ?? 0) }
     return plan

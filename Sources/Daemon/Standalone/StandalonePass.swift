@@ -3,6 +3,7 @@ internal import Controller
 internal import Membership
 internal import Peer
 internal import Slices
+internal import Standalone
 
 /// What passes of the standalone platform remember, and what each comes to.
 struct StandalonePass: Sendable {
@@ -17,6 +18,8 @@ struct StandalonePass: Sendable {
   struct Outcome: Sendable {
     var decision: Controller.Decision
     var rules: [NodeSlice]
+    /// Follows from the rules and the host as it is.
+    var needs = HostNeeds()
     var view: ClustersetView
     var reachability: [String: Reachability]
     /// The version of the state that the pass has read.

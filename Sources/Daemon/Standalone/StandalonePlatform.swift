@@ -13,6 +13,7 @@ internal import Peer
 internal import PeerIO
 internal import Replication
 internal import Slices
+internal import Standalone
 internal import Synchronization
 internal import TunnelIO
 
@@ -30,6 +31,7 @@ final class StandalonePlatform: Platform {
   private let logger: Logger
   private let loop: any EventLoop
   private let gateways: StandaloneGateways
+  private let host: HostKeeper
   let dns: DNSServer
   private let state: Mutex<State>
 
@@ -48,6 +50,8 @@ final class StandalonePlatform: Platform {
     /// By slice, why the host loaded no packet rules at all.
     var loadFailures: [String: String] = [:]
     var allocations = ""
+    /// The host's addresses at the last pass: they decide which workloads are guests.
+    var addresses: Set<IPAddress> = []
     var latest: StandalonePass.Outcome?
     var isDirty = false
     var isRunning = false
@@ -82,6 +86,7 @@ final class StandalonePlatform: Platform {
     self.registry = registry
     self.loop = loop
     self.logger = logger
+    host = HostKeeper(dataDirectory: configuration.dataDir, logger: logger)
     dns = DNSServer(on: loop, registry: registry, setting: "standalone.dns.listen")
     state = Mutex(
       State(
@@ -95,6 +100,8 @@ final class StandalonePlatform: Platform {
   }
 
   func start() async throws {
+    // Before anything that takes time: after a boot, nothing else guards the ranges.
+    await host.look()
     let allocators = try AllocationStore.load(from: store)
     state.withLock {
       $0.pass.controller.allocators = allocators
@@ -121,11 +128,8 @@ final class StandalonePlatform: Platform {
     let check = loop.scheduleRepeatedTask(
       initialDelay: Self.checkInterval, delay: Self.checkInterval
     ) { [weak self] _ in
-      Task {
-        self?.engine.publish(networks: HostNetworks.networks())
-        await self?.dns.followAddresses()
-        await self?.checkRules()
-      }
+      self?.gateways.reopen()
+      Task { await self?.check() }
     }
     state.withLock { $0.timers = [poll, check] }
     collectMetrics()
@@ -141,6 +145,7 @@ final class StandalonePlatform: Platform {
     gateways.stop()
     // Gateways of their own carry traffic on meanwhile.
     let isAlone = configuration.gateway.planFiles.isEmpty
+    await host.stop(endsTunnels: isAlone)
     if isAlone, state.withLock({ !$0.rules.inForce.isEmpty }) {
       _ = try? await CommandRunner.run("nft", ["-f", "-"], input: NodeRules.removal)
     }
@@ -213,7 +218,18 @@ final class StandalonePlatform: Platform {
       <= SystemClock.now.wallMilliseconds
     if isChanged || isUnsure || isDue { wake() }
     gateways.look()
+    Task { await host.look() }
     reportInForce()
+  }
+
+  /// Follows what no event tells of.
+  private func check() async {
+    engine.publish(networks: HostNetworks.networks())
+    let addresses = HostNetworks.own()
+    if state.withLock({ $0.addresses != addresses }) { wake() }
+    await dns.followAddresses()
+    await host.check()
+    await checkRules()
   }
 
   private func reportInForce() {
@@ -276,18 +292,24 @@ final class StandalonePlatform: Platform {
         $0.pass.run(peer, gateways: published, tunnels: reachable, now: SystemClock.now)
       }
     }
-    guard let outcome = read.flatMap({ $0 }) else { return }
+    guard var outcome = read.flatMap({ $0 }) else { return }
     keepAllocations()
     var gateway = outcome.decision.gateway
     var refusals = gateway.leaveReachable(HostNetworks.routers())
-    refusals.merge(gateways.apply(gateway, outcome.view, isConfirmed: outcome.isConfirmed)) { $1 }
+    let addresses = HostNetworks.own()
+    outcome.needs = HostNeeds(
+      outcome.rules, own: addresses, unserved: Set(refusals.keys), isConfirmed: outcome.isConfirmed)
+    outcome.rules.removeAll { refusals[$0.slice] != nil }
+    refusals.merge(
+      gateways.apply(gateway, outcome.view, outcome.needs, isConfirmed: outcome.isConfirmed)
+    ) { $1 }
     // The far side's handshake waits for these. With its tunnel it reports the slice in force, so they must not
     // overtake the exports.
     if outcome.decision.exportWrites.isEmpty { publish(outcome.decision.gatewayWrites) }
     let known = state.withLock { $0.latest?.decision.refusals ?? [] }
     if outcome.decision.refusals != known { log(outcome.decision.refusals, besides: Set(known)) }
     let starts = state.withLock { state -> Bool in
-      state.gatewayRefusals = refusals
+      (state.gatewayRefusals, state.addresses) = (refusals, addresses)
       (state.latest, state.looked) = (outcome, SystemClock.now.instant)
       state.unsettled = outcome
       guard !state.isSettling else { return false }
@@ -324,7 +346,9 @@ final class StandalonePlatform: Platform {
         saveRules()
         isListingOld = true
       }
-      reportFailures()
+      let failure = await host.keep(outcome.needs)
+      if failure != nil { wakeAgain() }
+      reportFailures(host: outcome.rules.reduce(into: [:]) { $0[$1.slice] = failure })
       dns.serve(outcome.decision.names)
       // Others learn of endpoints when this side is ready for them.
       if !outcome.decision.exportWrites.isEmpty {
@@ -406,7 +430,6 @@ final class StandalonePlatform: Platform {
     let known = rules.inForce
     var failures: [String: String] = [:]
     do throws(CommandError) {
-      if !slices.isEmpty { try Self.forward() }
       try await rules.load(slices) { action, script throws(CommandError) in
         let arguments = action == .check ? ["-c", "-f", "-"] : ["-f", "-"]
         try await CommandRunner.run("nft", arguments, input: script)
@@ -424,11 +447,10 @@ final class StandalonePlatform: Platform {
     return rules.inForce != known
   }
 
-  /// Asks for a pass where the kernel has other rules or settings than those that the last one left.
+  /// Asks for a pass where the kernel has other rules than those that the last one left.
   private func checkRules() async {
     let expected = state.withLock { $0.isSettling ? nil : $0.listing }
     guard let expected else { return }
-    if state.withLock({ !$0.rules.inForce.isEmpty }) { try? Self.forward() }
     guard await listRules() != expected else { return }
     let areLost = state.withLock { state in
       // A plan that was settled in the meantime has changed them itself.
@@ -438,16 +460,6 @@ final class StandalonePlatform: Platform {
     guard areLost else { return }
     logger.warning("another program changed the packet rules; restoring them")
     wake()
-  }
-
-  /// Lets the host forward between workloads and the slices' devices.
-  private static func forward() throws(CommandError) {
-    do {
-      try NetworkSetting.write("ipv4/ip_forward", "1", isRequired: true)
-    } catch {
-      throw CommandError(command: error.action, reason: error.reason)
-    }
-    try? NetworkSetting.write("ipv6/conf/all/forwarding", "1")
   }
 
   /// Without counters and without the elements of sets.
@@ -464,9 +476,10 @@ final class StandalonePlatform: Platform {
     return out
   }
 
-  private func reportFailures() {
+  private func reportFailures(host: [String: String]) {
     state.withLock { state in
       let rules = state.loadFailures.merging(state.rules.refused.mapValues(\.reason)) { $1 }
+        .merging(host) { rules, _ in rules }
       let failing = state.gatewayRefusals.merging(rules) { "\($0); \($1)" }
       state.failing.report(failing, to: engine)
     }

@@ -1,0 +1,176 @@
+internal import Base
+internal import Host
+internal import Logging
+internal import Netlink
+internal import NetlinkIO
+internal import POSIX
+internal import Slices
+internal import Standalone
+
+/// Keeps what slices need on a standalone host beside their devices and packet rules: routes and filters that stop their
+/// packets from leaving outside a tunnel, and forwarding for guests. `docs/footprint.md` lists it all.
+actor HostKeeper {
+  private let path: String
+  private let logger: Logger
+  /// As the file has it.
+  private var record: HostRecord
+  private var forwarding: Forwarding
+  /// `nil` until the peer knows its slices: then all stays as the last process has left it.
+  private var needs: HostNeeds?
+  /// The script in force, and how the kernel listed it then; `nil` if unknown.
+  private var loaded: (script: String, listing: String?)?
+  private var watch: NetworkWatch?
+  private var isStale = true
+  private var failure: String?
+  private var tendedAt = Instant.zero
+  private var isStopped = false
+  private var lastStep: Task<Void, Never>?
+
+  /// A router's table changes all the time; the host is looked at no more often than this.
+  private static let pause: Duration = .milliseconds(250)
+
+  init(dataDirectory: String, logger: Logger) {
+    path = "\(dataDirectory)/host.json"
+    self.logger = logger
+    let saved = try? JSON(parsing: Files.read(path, limit: 1 << 20).bytes)
+    record = HostRecord(saved ?? .null, boot: HostKernel.boot)
+    forwarding = Forwarding(ours: record.switches)
+  }
+
+  /// - Returns: why the host is not as needed.
+  func keep(_ needs: HostNeeds) async -> String? {
+    guard !isStopped else { return nil }
+    if needs != self.needs { (self.needs, isStale) = (needs, true) }
+    if watch?.drain() == true { isStale = true }
+    await refresh()
+    return failure
+  }
+
+  /// Follows what other programs do to links, routes and settings. Called several times a second.
+  func look() async {
+    if watch?.drain() == true { isStale = true }
+    guard isStale, failure == nil, SystemClock.instant - tendedAt >= Self.pause else { return }
+    await refresh()
+  }
+
+  /// Puts the table back if another program has changed it, and tries again what has failed.
+  func check() async {
+    await inTurn { keeper in
+      guard let expected = keeper.loaded?.listing, await Self.listing() != expected else { return }
+      (keeper.loaded, keeper.isStale) = (nil, true)
+    }
+    await refresh()
+  }
+
+  /// The ranges stay guarded: clients still have addresses in them.
+  ///
+  /// - Parameter endsTunnels: then forwarding is taken back too.
+  func stop(endsTunnels: Bool) async {
+    isStopped = true
+    guard endsTunnels else { return }
+    (needs, isStale) = (HostNeeds(isConfirmed: false), true)
+    await inTurn { keeper in await keeper.tendIfStale() }
+  }
+
+  /// Takes everything back, also what the record does not have.
+  func remove() async throws {
+    needs = HostNeeds()
+    try await tend()
+  }
+
+  // MARK: One step at a time
+
+  private func inTurn(_ step: @escaping @Sendable (isolated HostKeeper) async -> Void) async {
+    let task = Task { [lastStep] in
+      await lastStep?.value
+      await step(self)
+    }
+    lastStep = task
+    await task.value
+  }
+
+  private func refresh() async {
+    await inTurn { keeper in
+      if !keeper.isStopped { await keeper.tendIfStale() }
+    }
+  }
+
+  private func tendIfStale() async {
+    guard isStale else { return }
+    isStale = false
+    // A host that never had a slice is not touched.
+    guard watch != nil || !record.isEmpty || needs?.ranges.isEmpty == false else { return }
+    defer { tendedAt = SystemClock.instant }
+    do {
+      if watch == nil { watch = try NetworkWatch() }
+      try await tend()
+      failure = nil
+      if record.isEmpty { watch = nil }
+    } catch {
+      if failure != "\(error)" {
+        logger.error("cannot prepare the host for slices", metadata: ["error": "\(error)"])
+      }
+      (failure, isStale) = ("\(error)", true)
+    }
+  }
+
+  // MARK: The host
+
+  /// In an order that leaves nothing open if the process ends at any point.
+  private func tend() async throws {
+    let links = try HostKernel.links()
+    let names = Dictionary(links.map { ($0.index, $0.name) }) { first, _ in first }
+    let settings = Forwarding.Settings(links: names, read: NetworkSetting.read)
+    var next = forwarding
+    let writes = next.follow(try neededSwitches(settings, names), settings)
+    let attached = HostNetworks.attached()
+    var wanted = HostRecord()
+    wanted.ranges = (needs ?? HostNeeds(isConfirmed: false)).guarded(
+      before: record.ranges, attached: attached)
+    wanted.switches = next.ours
+
+    try HostKernel.guardRoutes(Set(wanted.ranges.keys), former: Set(record.ranges.keys))
+    try HostKernel.write(writes.off)
+    try await load(
+      GuardTable.script(
+        ranges: wanted.ranges, attached: attached,
+        inlets: Set(next.ours.map { .init($0.family, device: $0.link.flatMap { names[$0] }) }),
+        bridges: Set(links.filter { $0.kind == "bridge" }.map(\.name))))
+    try save(wanted)
+    forwarding = next
+    try HostKernel.write(writes.on)
+  }
+
+  private func neededSwitches(
+    _ settings: Forwarding.Settings, _ names: [UInt32: String]
+  ) throws(SystemError) -> Set<Forwarding.Switch> {
+    guard let needs else { return forwarding.ours }
+    let routers = [IPAddress.Family.v4, .v6].filter { forwarding.isRouter($0, settings) }
+    return try HostKernel.switches(for: needs.guests.filter { !routers.contains($0.family) })
+      .filter { item in
+        let name = item.link.flatMap { names[$0] } ?? ""
+        return GuardTable.canName(name) && !name.hasPrefix(GatewayDevice.namePrefix)
+      }
+  }
+
+  private func load(_ script: String) async throws(CommandError) {
+    guard script != loaded?.script else { return }
+    try await CommandRunner.run("nft", ["-f", "-"], input: script)
+    // Without a listing the table is gone already, and the next check has to differ.
+    loaded = (script, script == GuardTable.removal ? nil : await Self.listing() ?? "")
+  }
+
+  private static func listing() async -> String? {
+    try? await CommandRunner.run("nft", ["list table \(GuardTable.table)"])
+  }
+
+  private func save(_ next: HostRecord) throws(SystemError) {
+    guard next != record else { return }
+    if next.isEmpty {
+      try Files.remove(path)
+    } else {
+      try Files.replace(path, with: next.json(boot: HostKernel.boot).bytes)
+    }
+    record = next
+  }
+}

@@ -1,0 +1,87 @@
+internal import Base
+internal import Glibc
+internal import Netlink
+internal import NetlinkIO
+internal import POSIX
+internal import Standalone
+
+/// The links, routes, routing rules and forwarding settings of a standalone host.
+enum HostKernel {
+  /// Differs after each start of the kernel (random(4)).
+  static var boot: String {
+    let content = try? Files.read("/proc/sys/kernel/random/boot_id", limit: 64)
+    return String(decoding: (content?.bytes ?? []).prefix { $0 > 0x20 }, as: UTF8.self)
+  }
+
+  static func links() throws(SystemError) -> [NetlinkReply.Link] {
+    try NetlinkSocket().request(LinkRequests.links, "cannot list the host's devices").compactMap {
+      if case .link(let link) = $0 { link } else { nil }
+    }
+  }
+
+  /// Returns the switches of the devices that lead to these guests. A guest without a route needs none.
+  static func switches(for guests: [IPAddress]) throws(SystemError) -> Set<Forwarding.Switch> {
+    let socket = try NetlinkSocket()
+    var out: Set<Forwarding.Switch> = []
+    for guest in guests {
+      let replies = try? socket.request(RouteRequests.lookup(guest), "route")
+      for case .route(let route) in replies ?? [] where !route.isLocal {
+        out.insert(Forwarding.Switch(guest.family, link: route.index))
+      }
+    }
+    return out
+  }
+
+  static func write(_ writes: [Forwarding.Write]) throws(SystemError) {
+    var failure: SystemError?
+    // All of them: later ones put back what earlier ones have changed.
+    for write in writes {
+      do {
+        try NetworkSetting.write(write.setting, write.value, isRequired: true)
+      } catch {
+        // A device can go at any time.
+        if !error.isMissing { failure = failure ?? error }
+      }
+    }
+    if let failure { throw failure }
+  }
+
+  /// Leaves these ranges, and no others, with their routing rules and with a route that refuses their packets while the
+  /// slice's device is missing.
+  ///
+  /// - Parameter former: ranges that may have such a route without a rule.
+  static func guardRoutes(_ ranges: Set<IPPrefix>, former: Set<IPPrefix>) throws(SystemError) {
+    let socket = try NetlinkSocket()
+    let owner = GuardRules.hostOwner
+    let families: [IPAddress.Family] = NetworkSetting.hasIPv6 ? [.v4, .v6] : [.v4]
+    let ranges = ranges.filter { families.contains($0.network.family) }
+    var observed: [RoutingRule] = []
+    for family in families {
+      let replies = try socket.request(RouteRequests.rules(family), "cannot list routing rules")
+      for case .rule(let rule) in replies { observed.append(rule) }
+    }
+    for range in ranges {
+      // With `disable_ipv6` the kernel takes no such route, and sends no such packet.
+      try socket.request(
+        RouteRequests.addFallback(range, owner: owner), "cannot add a route for \(range)",
+        ignoring: range.network.family == .v4 ? [EEXIST] : [EEXIST, EACCES])
+    }
+    let changes = GuardRules.changes(for: ranges, observed: observed, owner: owner)
+    for rule in changes.add {
+      try socket.request(
+        RouteRequests.add(rule), "cannot add a routing rule for \(rule.destination)",
+        ignoring: [EEXIST])
+    }
+    for range in former.union(changes.delete.map(\.destination)).subtracting(ranges)
+    where families.contains(range.network.family) {
+      try socket.request(
+        RouteRequests.deleteFallback(range, owner: owner), "cannot delete the route for \(range)",
+        ignoring: [ESRCH, ENOENT])
+    }
+    for rule in changes.delete {
+      try socket.request(
+        RouteRequests.delete(rule), "cannot delete the routing rule for \(rule.destination)",
+        ignoring: [ENOENT])
+    }
+  }
+}

@@ -1,0 +1,83 @@
+public import Base
+internal import Slices
+
+/// The nftables table that keeps slices and the rest of a host apart. It outlives the peer, and does not change with
+/// services or workloads.
+public enum GuardTable {
+  /// Family and name.
+  public static let table = "inet starling-guard"
+  /// The table is declared first, so that this works without one as well.
+  public static let removal = "table \(table)\ndelete table \(table)\n"
+
+  /// A device on which Starling has turned forwarding on.
+  public struct Inlet: Hashable, Sendable {
+    var family: IPAddress.Family
+    /// `nil`: every device.
+    var device: String?
+
+    public init(_ family: IPAddress.Family, device: String?) {
+      self.family = family
+      self.device = device
+    }
+  }
+
+  /// Whether a rule can name this device: nft has no escapes in strings, and `*` is a wildcard.
+  public static func canName(_ device: String) -> Bool {
+    !device.contains { "\"*\\".contains($0) }
+  }
+
+  /// Returns the script that replaces the table.
+  ///
+  /// - Parameters:
+  ///   - ranges: with the devices that they lead to.
+  ///   - attached: the networks on the host's other devices.
+  ///   - bridges: the names of the host's bridges.
+  public static func script(
+    ranges: [IPPrefix: String], attached: Set<IPPrefix>, inlets: Set<Inlet>, bridges: Set<String>
+  ) -> String {
+    let ranges = ranges.sorted { $0.key < $1.key }
+    let chains = [
+      ("postrouting", ranges.flatMap { leaving($0.key, $0.value, attached) }),
+      ("forward", inlets.isEmpty ? [] : ranges.flatMap(passing) + closing(inlets, bridges)),
+    ].filter { !$0.1.isEmpty }
+    guard !chains.isEmpty else { return removal }
+    let lines = chains.flatMap { hook, rules in
+      ["chain \(hook) {", "type filter hook \(hook) priority filter; policy accept;"] + rules
+        + ["}"]
+    }
+    return removal + (["table \(table) {"] + lines + ["}", ""]).joined(separator: "\n")
+  }
+
+  private static func ip(_ range: IPPrefix) -> String { range.network.family == .v4 ? "ip" : "ip6" }
+
+  /// Stops what a route or a routing rule of another program leads past the tunnel. Networks of the host that lie in
+  /// the range keep working, and so do connections that came from outside of the slice.
+  private static func leaving(
+    _ range: IPPrefix, _ device: String, _ attached: Set<IPPrefix>
+  ) -> [String] {
+    let astray = "\(ip(range)) daddr \(range) oifname != \"\(device)\" oifname != \"lo\""
+    return attached.filter(range.contains).sorted().map { "\(ip(range)) daddr \($0) accept" } + [
+      "\(astray) ct direction reply ct original \(ip(range)) daddr != \(range) accept",
+      "\(astray) drop",
+    ]
+  }
+
+  /// What `NodeRules` decides about.
+  private static func passing(_ range: IPPrefix, _ device: String) -> [String] {
+    [
+      "iifname \"\(device)\" accept", "oifname \"\(device)\" accept",
+      "ct status dnat ct original \(ip(range)) daddr \(range) accept",
+    ]
+  }
+
+  /// With `br_netfilter` frames between the ports of a bridge pass this hook too, and they passed before.
+  private static func closing(_ inlets: Set<Inlet>, _ bridges: Set<String>) -> [String] {
+    let bridged = bridges.filter { name in
+      canName(name) && inlets.contains { $0.device ?? name == name }
+    }
+    return bridged.sorted().map { "iifname \"\($0)\" oifname \"\($0)\" accept" }
+      + inlets.map { inlet in
+        (inlet.device.map { "iifname \"\($0)\" " } ?? "") + "\(inlet.family.nftMatch) drop"
+      }.sorted()
+  }
+}
