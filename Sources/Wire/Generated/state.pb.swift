@@ -238,12 +238,26 @@ nonisolated struct ProtoWrite: Sendable {
   /// Clears the value of `context`. Subsequent reads from it will return its default value.
   mutating func clearContext() {self._context = nil}
 
+  /// For `starling rollback`; peers read neither. `previous` is the Value that the author saw; absent: none.
+  var previous: Data {
+    get {_previous ?? Data()}
+    set {_previous = newValue}
+  }
+  /// Returns true if `previous` has been explicitly set.
+  var hasPrevious: Bool {self._previous != nil}
+  /// Clears the value of `previous`. Subsequent reads from it will return its default value.
+  mutating func clearPrevious() {self._previous = nil}
+
+  /// The time of the change's first changeset; 0: the write does not say what it replaces.
+  var change: UInt64 = 0
+
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
   init() {}
 
   fileprivate var _value: Data? = nil
   fileprivate var _context: ProtoDots? = nil
+  fileprivate var _previous: Data? = nil
 }
 
 nonisolated struct ProtoQuota: Sendable {
@@ -836,7 +850,7 @@ nonisolated extension ProtoDots: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension ProtoWrite: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = _protobuf_package + ".Write"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}path\0\u{1}value\0\u{1}counter\0\u{1}context\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}path\0\u{1}value\0\u{1}counter\0\u{1}context\0\u{1}previous\0\u{1}change\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -848,6 +862,8 @@ nonisolated extension ProtoWrite: SwiftProtobuf.Message, SwiftProtobuf._MessageI
       case 2: try { try decoder.decodeSingularBytesField(value: &self._value) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.counter) }()
       case 4: try { try decoder.decodeSingularMessageField(value: &self._context) }()
+      case 5: try { try decoder.decodeSingularBytesField(value: &self._previous) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.change) }()
       default: break
       }
     }
@@ -870,6 +886,12 @@ nonisolated extension ProtoWrite: SwiftProtobuf.Message, SwiftProtobuf._MessageI
     try { if let v = self._context {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
     } }()
+    try { if let v = self._previous {
+      try visitor.visitSingularBytesField(value: v, fieldNumber: 5)
+    } }()
+    if self.change != 0 {
+      try visitor.visitSingularUInt64Field(value: self.change, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -878,6 +900,8 @@ nonisolated extension ProtoWrite: SwiftProtobuf.Message, SwiftProtobuf._MessageI
     if lhs._value != rhs._value {return false}
     if lhs.counter != rhs.counter {return false}
     if lhs._context != rhs._context {return false}
+    if lhs._previous != rhs._previous {return false}
+    if lhs.change != rhs.change {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -53,10 +53,7 @@ public enum ChangesetCodec {
   ///
   /// The draft's own `id` and `body` are ignored.
   public static func seal(_ draft: Changeset, crypto: Crypto) -> Changeset {
-    var out = draft
-    out.body = serialized(body(draft))
-    out.id = crypto.sha256(out.signedBytes)
-    return out
+    seal(draft, replacing: [:], crypto: crypto)
   }
 
   static func proto(_ changeset: Changeset) -> ProtoSignedChangeset {
@@ -136,7 +133,7 @@ public enum ChangesetCodec {
     }
   }
 
-  private static func body(_ changeset: Changeset) -> ProtoChangesetBody {
+  static func body(_ changeset: Changeset) -> ProtoChangesetBody {
     var proto = ProtoChangesetBody()
     proto.formatVersion = UInt32(changeset.formatVersion)
     proto.clusterSet = Data(changeset.clusterSet.bytes)
