@@ -32,13 +32,19 @@ public struct NetlinkSocket: ~Copyable {
   public func request(
     _ message: [UInt8], _ what: String, ignoring: [Int32] = []
   ) throws(SystemError) -> [NetlinkReply] {
+    if message.count > 64 << 10 {
+      // A transaction of nftables is one datagram, which has to fit the buffer. 32 is `SO_SNDBUFFORCE`.
+      var size = Int32(clamping: message.count)
+      setsockopt(file.number, SOL_SOCKET, 32, &size, socklen_t(MemoryLayout<Int32>.size))
+    }
     guard send(file.number, message, message.count, 0) == message.count else {
       throw SystemError(what)
     }
     var out: [NetlinkReply] = []
-    var buffer = [UInt8](repeating: 0, count: 64 << 10)
+    let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 4)
+    defer { buffer.deallocate() }
     while true {
-      let count = recv(file.number, &buffer, buffer.count, 0)
+      let count = recv(file.number, buffer.baseAddress, buffer.count, 0)
       guard count > 0 else {
         if errno == EINTR { continue }
         throw SystemError(what)

@@ -1,0 +1,207 @@
+/// A table of nftables in the family `inet`, without sets, as messages of nfnetlink.
+///
+/// An `nft` reads the sets of all tables, and version 1.0.6 crashes on those that 1.1.3 wrote
+/// (kubernetes/kubernetes#136786). So a table beside those of other programs is written without `nft`, and has no set.
+/// All numbers are those of `linux/netfilter/nf_tables.h`.
+public struct NFTable: Hashable, Sendable {
+  public struct Chain: Hashable, Sendable {
+    public enum Kind: String, Hashable, Sendable { case filter, nat }
+    /// `NF_INET_...` of `linux/netfilter.h`.
+    public enum Hook: UInt32, Hashable, Sendable {
+      case forward = 2
+      case postrouting = 4
+    }
+
+    public var name: String
+    public var kind: Kind
+    public var hook: Hook
+    public var priority: Int32
+    public var rules: [[NFTerm]]
+
+    /// Creates a base chain whose policy is to accept.
+    public init(_ name: String, _ kind: Kind, _ hook: Hook, priority: Int32, rules: [[NFTerm]]) {
+      self.name = name
+      self.kind = kind
+      self.hook = hook
+      self.priority = priority
+      self.rules = rules
+    }
+  }
+
+  public var name: String
+  public var chains: [Chain]
+
+  public init(_ name: String, chains: [Chain] = []) {
+    self.name = name
+    self.chains = chains
+  }
+
+  /// One transaction that replaces the table of this name, or deletes it if `chains` is empty.
+  public var replacement: [UInt8] {
+    var steps: [(NFMessage, (inout NetlinkMessage) -> Void)] = [
+      (.newTable, { _ in }), (.deleteTable, { _ in }),
+    ]
+    if !chains.isEmpty { steps.append((.newTable, { _ in })) }
+    for case .count(let counter) in chains.flatMap(\.rules).joined() {
+      steps.append((.newObject, { Self.describe(counter: counter, in: &$0) }))
+    }
+    for chain in chains {
+      steps.append((.newChain, { Self.describe(chain, in: &$0) }))
+      for rule in chain.rules {
+        steps.append((.newRule, { Self.describe(rule, of: chain, in: &$0) }))
+      }
+    }
+    var bytes = NFMessage.batchBegin
+    for (index, (kind, describe)) in steps.enumerated() {
+      // The kernel reports every error, so one acknowledgement at the end is enough.
+      let isLast = index == steps.count - 1
+      var message = kind.message(flags: kind.flags | (isLast ? NetlinkNumbers.acknowledge : 0))
+      message.attribute(1, text: name)
+      describe(&message)
+      bytes += message.bytes
+    }
+    return bytes + NFMessage.batchEnd
+  }
+
+  private static func describe(counter: String, in message: inout NetlinkMessage) {
+    message.attribute(2, text: counter)
+    message.attribute(3, bigEndian: NFMessage.counterType)
+    message.list(4) { _ in }
+  }
+
+  private static func describe(_ chain: Chain, in message: inout NetlinkMessage) {
+    message.attribute(3, text: chain.name)
+    message.list(4) {
+      $0.attribute(1, bigEndian: chain.hook.rawValue)
+      $0.attribute(2, bigEndian: UInt32(bitPattern: chain.priority))
+    }
+    message.attribute(7, text: chain.kind.rawValue)
+  }
+
+  private static func describe(_ rule: [NFTerm], of chain: Chain, in message: inout NetlinkMessage)
+  {
+    message.attribute(2, text: chain.name)
+    message.list(4) { for term in rule { term.append(to: &$0) } }
+  }
+
+  // MARK: Reading
+
+  /// The requests whose replies `contents` reads.
+  public var listing: [[UInt8]] { [NFMessage.getTable, .getChain, .getRule].map(dump) }
+
+  /// Returns what the kernel has of the table: equal until it is changed, and empty if it is missing.
+  public func contents(_ replies: [NetlinkReply]) -> [[UInt16: [UInt8]]] {
+    NFMessage.items(replies).map(\.attributes).filter { $0[1].map(NetlinkReply.text) == name }
+  }
+
+  /// The request whose replies `counters` reads.
+  public var counterListing: [UInt8] { dump(.getObject) }
+
+  /// Returns the packets of each counter, by name.
+  public func counters(_ replies: [NetlinkReply]) -> [String: Int64] {
+    contents(replies).reduce(into: [:]) { out, object in
+      guard let name = object[2].map(NetlinkReply.text),
+        let packets = object[4].flatMap({ NetlinkReply.attributes($0, from: 0)[2] })
+      else { return }
+      out[name] = NFMessage.number(packets)
+    }
+  }
+
+  private func dump(_ kind: NFMessage) -> [UInt8] {
+    var message = kind.message(flags: NetlinkNumbers.dump)
+    message.attribute(1, text: name)
+    return message.bytes
+  }
+}
+
+/// A base chain of any table, as the kernel lists it.
+public struct NFBaseChain: Hashable, Sendable {
+  /// The family, the table and the chain's name, as `nft` takes them.
+  public var path: [String]
+  public var hook: NFTable.Chain.Hook?
+  /// Whether its policy is to drop.
+  public var isDropping: Bool
+
+  /// The request whose replies `all` reads.
+  public static var listing: [UInt8] {
+    NFMessage.getChain.message(flags: NetlinkNumbers.dump, family: 0).bytes
+  }
+
+  /// `NFPROTO_...` of the families that have the hooks of IP.
+  private static let families: [UInt8: String] = [1: "inet", 2: "ip", 7: "bridge", 10: "ip6"]
+
+  public static func all(in replies: [NetlinkReply]) -> [NFBaseChain] {
+    NFMessage.items(replies).compactMap { family, chain in
+      guard let family = families[family], let table = chain[1], let name = chain[3],
+        let hook = chain[4].flatMap({ NetlinkReply.attributes($0, from: 0)[1] })
+      else { return nil }
+      return NFBaseChain(
+        path: [family, NetlinkReply.text(table), NetlinkReply.text(name)],
+        hook: NFTable.Chain.Hook(rawValue: UInt32(truncatingIfNeeded: NFMessage.number(hook))),
+        isDropping: chain[5].map(NFMessage.number) == 0)
+    }
+  }
+}
+
+/// `NFT_MSG_...`. The first attribute of each is the table's name.
+enum NFMessage: UInt16 {
+  case newTable = 0
+  case getTable = 1
+  case deleteTable = 2
+  case newChain = 3
+  case getChain = 4
+  case newRule = 6
+  case getRule = 7
+  case newObject = 18
+  case getObject = 19
+
+  /// `NFNL_SUBSYS_NFTABLES`.
+  private static let subsystem: UInt16 = 10
+  /// `NFT_OBJECT_COUNTER`.
+  static let counterType: UInt32 = 1
+
+  static var batchBegin: [UInt8] { header(16, flags: 0, family: 0, resource: subsystem).bytes }
+  static var batchEnd: [UInt8] { header(17, flags: 0, family: 0, resource: subsystem).bytes }
+
+  /// Of a change. A rule has `NLM_F_APPEND`, or it would go to the chain's beginning.
+  var flags: UInt16 {
+    self == .deleteTable ? 0 : NetlinkNumbers.create | (self == .newRule ? 0x800 : 0)
+  }
+
+  func message(flags: UInt16, family: UInt8 = 1) -> NetlinkMessage {
+    Self.header(Self.subsystem << 8 | rawValue, flags: flags, family: family, resource: 0)
+  }
+
+  /// With `struct nfgenmsg`.
+  private static func header(
+    _ type: UInt16, flags: UInt16, family: UInt8, resource: UInt16
+  ) -> NetlinkMessage {
+    var message = NetlinkMessage(type, flags: flags)
+    message.append(family)
+    message.append(UInt8(0))
+    message.append(resource.byteSwapped)
+    message.finish()
+    return message
+  }
+
+  static func items(_ replies: [NetlinkReply]) -> [(family: UInt8, attributes: [UInt16: [UInt8]])] {
+    replies.compactMap { reply in
+      guard case .other(_, let body) = reply, let family = body.first else { return nil }
+      return (family, NetlinkReply.attributes(body, from: 4))
+    }
+  }
+
+  /// Numbers of nfnetlink are big-endian.
+  static func number(_ bytes: [UInt8]) -> Int64 { bytes.reduce(0) { $0 << 8 | Int64($1) } }
+}
+
+extension NetlinkMessage {
+  mutating func attribute(_ type: UInt16, bigEndian number: UInt32) {
+    attribute(type, number: number.byteSwapped)
+  }
+
+  /// With `NLA_F_NESTED`.
+  mutating func list(_ type: UInt16, _ body: (inout NetlinkMessage) -> Void) {
+    nest(type | 0x8000, body)
+  }
+}

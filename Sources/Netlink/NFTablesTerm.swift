@@ -1,0 +1,130 @@
+public import Base
+
+/// A match or a statement of a rule in an `NFTable`. Each becomes the expressions that `nft` would send for it, so that
+/// `nft` can print the rule. The numbers are those of `linux/netfilter/nf_tables.h`.
+public enum NFTerm: Hashable, Sendable {
+  /// `iifname NAME`
+  case from(String)
+  /// `oifname NAME`
+  case to(String)
+  /// `oifname != NAME`
+  case notTo(String)
+  /// `ip daddr RANGE`, or `ip6`
+  case destination(IPPrefix)
+  /// `meta skuid != 4294967295`: only packets from a socket of this network namespace have a user.
+  case isLocal
+  /// `ct state new`
+  case isNew
+  /// `counter name NAME`
+  case count(String)
+  /// `snat ip to ADDRESS`, or `ip6`
+  case source(IPAddress)
+  /// `meta nfproto ipv4 snat ip to ip saddr`, or the same for IPv6
+  case keepSource(IPAddress.Family)
+  case masquerade
+  case drop
+
+  func append(to message: inout NetlinkMessage) {
+    switch self {
+    case .from(let device): message.match(.inputName, Self.padded(device))
+    case .to(let device): message.match(.outputName, Self.padded(device))
+    case .notTo(let device): message.match(.outputName, Self.padded(device), isEqual: false)
+    case .destination(let range):
+      let family = range.network.family
+      message.match(.family, [family.netfilter])
+      message.loadAddress(at: family == .v4 ? 16 : 24, family)
+      if range.length < family.bits {
+        message.mask(
+          (0..<family.bits / 8).map { ~(UInt8.max >> max(0, range.length - 8 * $0)) })
+      }
+      message.compare(range.network.bytes)
+    case .isLocal: message.match(.user, [255, 255, 255, 255], isEqual: false)
+    case .isNew:
+      message.expression("ct", [1: NetlinkMessage.register, 2: 0])
+      message.mask([8, 0, 0, 0])
+      message.compare([0, 0, 0, 0], isEqual: false)
+    case .count(let name):
+      message.expression("objref", [1: NFMessage.counterType]) { $0.attribute(2, text: name) }
+    case .source(let address):
+      message.expression("immediate", [1: NetlinkMessage.register]) { $0.value(2, address.bytes) }
+      message.translateSource(address.family)
+    case .keepSource(let family):
+      message.match(.family, [family.netfilter])
+      message.loadAddress(at: family == .v4 ? 12 : 8, family)
+      message.translateSource(family)
+    case .masquerade: message.expression("masq", [:])
+    case .drop:
+      // `NF_DROP` into the register of the verdict.
+      message.expression("immediate", [1: 0]) { data in
+        data.list(2) { value in value.list(2) { $0.attribute(1, bigEndian: 0) } }
+      }
+    }
+  }
+
+  /// To `IFNAMSIZ` bytes: a shorter value would match every name that begins with it.
+  private static func padded(_ name: String) -> [UInt8] {
+    Array((Array(name.utf8) + [UInt8](repeating: 0, count: 16)).prefix(16))
+  }
+}
+
+extension IPAddress.Family {
+  /// `NFPROTO_IPV4` and `NFPROTO_IPV6`.
+  fileprivate var netfilter: UInt8 { self == .v4 ? 2 : 10 }
+}
+
+/// `NFT_META_...`
+private enum MetaKey: UInt32 {
+  case inputName = 6
+  case outputName = 7
+  case user = 10
+  case family = 15
+}
+
+extension NetlinkMessage {
+  /// `NFT_REG_1`, which holds 16 bytes.
+  fileprivate static let register: UInt32 = 1
+
+  /// - Parameter numbers: the expression's attributes that are numbers, by type.
+  fileprivate mutating func expression(
+    _ name: String, _ numbers: [UInt16: UInt32], _ more: (inout NetlinkMessage) -> Void = { _ in }
+  ) {
+    list(1) { element in
+      element.attribute(1, text: name)
+      element.list(2) { data in
+        for (type, number) in numbers.sorted(by: { $0.key < $1.key }) {
+          data.attribute(type, bigEndian: number)
+        }
+        more(&data)
+      }
+    }
+  }
+
+  fileprivate mutating func value(_ type: UInt16, _ bytes: [UInt8]) {
+    list(type) { $0.attribute(1, bytes) }
+  }
+
+  fileprivate mutating func match(_ key: MetaKey, _ bytes: [UInt8], isEqual: Bool = true) {
+    expression("meta", [1: Self.register, 2: key.rawValue])
+    compare(bytes, isEqual: isEqual)
+  }
+
+  fileprivate mutating func compare(_ bytes: [UInt8], isEqual: Bool = true) {
+    expression("cmp", [1: Self.register, 2: isEqual ? 0 : 1]) { $0.value(3, bytes) }
+  }
+
+  /// - Parameter offset: in the IP header, in bytes.
+  fileprivate mutating func loadAddress(at offset: UInt32, _ family: IPAddress.Family) {
+    expression("payload", [1: Self.register, 2: 1, 3: offset, 4: UInt32(family.bits / 8)])
+  }
+
+  fileprivate mutating func mask(_ bytes: [UInt8]) {
+    expression("bitwise", [1: Self.register, 2: Self.register, 3: UInt32(bytes.count)]) {
+      $0.value(4, bytes)
+      $0.value(5, bytes.map { _ in 0 })
+    }
+  }
+
+  fileprivate mutating func translateSource(_ family: IPAddress.Family) {
+    expression("nat", [1: 0, 2: UInt32(family.netfilter), 3: Self.register])
+  }
+}
