@@ -27,7 +27,7 @@ public struct AccessScript: Sendable {
     guard let filter else { return }
     let part = Part(slice: slice, family: block.network.family, isEnforced: filter.isEnforced)
     for group in Set(filter.groups.keys).union([AccessFilter.everyone]) {
-      objects.insert("set \(part.set(group)) { type \(part.type); }")
+      objects.insert("set inet \(Self.table) \(part.set(group)) { type \(part.type); }")
       sets[part.set(group)] = Set(filter.groups[group] ?? []).filter { $0.family == part.family }
         .sorted()
     }
@@ -86,7 +86,7 @@ public struct AccessScript: Sendable {
       rules.insert("ct original \(ip) daddr vmap { \(jumps.joined(separator: ", ")) }", at: 0)
     }
     objects.insert(
-      "set \(chain) { type \(part.type) . \(part.type) . inet_proto . inet_service; flags dynamic, timeout; timeout 1d; size \(AccessCounts.flowLimit); }"
+      "set inet \(Self.table) \(chain) { type \(part.type) . \(part.type) . inet_proto . inet_service; flags dynamic, timeout; timeout 1d; size \(AccessCounts.flowLimit); }"
     )
     chains[chain] =
       rules + [
@@ -116,7 +116,7 @@ public struct AccessScript: Sendable {
   }
 
   private mutating func counter(_ name: String) -> String {
-    objects.insert("counter \(name) { }")
+    objects.insert("counter inet \(Self.table) \(name)")
     return "counter name \"\(name)\""
   }
 
@@ -124,7 +124,16 @@ public struct AccessScript: Sendable {
   public var text: String {
     guard !isEmpty else { return Self.removal }
     let table = "inet \(Self.table)"
-    var lines = ["table \(table)", "flush table \(table)", "table \(table) {"] + objects.sorted()
+    var lines = ["table \(table)", "flush table \(table)"]
+    // In this order and outside of the table's block: nftables 0.9.8 crashes otherwise.
+    lines += objects.sorted().map { "add \($0)" }
+    for (name, addresses) in sets.sorted(by: { $0.key < $1.key }) {
+      lines.append("flush set \(table) \(name)")
+      guard !addresses.isEmpty else { continue }
+      lines.append(
+        "add element \(table) \(name) { \(addresses.map(\.description).joined(separator: ", ")) }")
+    }
+    lines.append("table \(table) {")
     for (name, rules) in chains.sorted(by: { $0.key > $1.key }) {
       // A confirmed connection has passed this table. Unlike `established`, that includes UDP without replies.
       let hook = [
@@ -134,12 +143,6 @@ public struct AccessScript: Sendable {
       lines += ["chain \(name) {"] + (name.contains("/") ? [] : hook) + rules + ["}"]
     }
     lines.append("}")
-    for (name, addresses) in sets.sorted(by: { $0.key < $1.key }) {
-      lines.append("flush set \(table) \(name)")
-      guard !addresses.isEmpty else { continue }
-      lines.append(
-        "add element \(table) \(name) { \(addresses.map(\.description).joined(separator: ", ")) }")
-    }
     return lines.joined(separator: "\n") + "\n"
   }
 }

@@ -47,12 +47,17 @@ public struct EndpointRules: Sendable {
     // Not a range of ports in the set above: new kernels refuse the rule that nftables 1.0.6 makes for such a set.
     let portless = Set(endpoints.filter { $0.ports.isEmpty }.map { "\($0.target)" })
     add("set portless-\(slice)", ["type \(type)"], Array(portless))
-    let translated = Self.translatedPorts(endpoints)
-    if !translated.isEmpty {
-      add("map port-\(slice)", ["\(key) : \(type) . inet_service"], translated)
+    // One map for each protocol: nftables 0.9.8 refuses a map from three fields to two.
+    for transport in TransportProtocol.allCases {
+      let translated = Self.translatedPorts(endpoints, transport)
+      guard !translated.isEmpty else { continue }
+      let name = Self.name(transport)
+      add(
+        "map port-\(name)-\(slice)", ["type \(type) . inet_service : \(type) . inet_service"],
+        translated)
       translation.append(
-        "\(ip) daddr \(block) dnat \(ip) to \(ip) daddr . meta l4proto . th dport map @port-\(slice)"
-      )
+        "\(ip) daddr \(block) meta l4proto \(name) dnat \(ip) addr . port to "
+          + "\(ip) daddr . \(name) dport map @port-\(name)-\(slice)")
     }
     translation.append("\(ip) daddr \(block) dnat \(ip) to \(ip) daddr map @dst-\(slice)")
     let zones = endpoints.compactMap { endpoint in
@@ -90,11 +95,12 @@ public struct EndpointRules: Sendable {
   }
 
   /// Ports of services that their endpoints have under another number. Clients use either.
-  private static func translatedPorts(_ endpoints: [Endpoint]) -> [String] {
+  private static func translatedPorts(_ endpoints: [Endpoint], _ transport: TransportProtocol)
+    -> [String]
+  {
     endpoints.flatMap { endpoint in
-      endpoint.ports.filter { $0.port != $0.targetPort }.map { port in
-        "\(endpoint.address) . \(name(port.transport)) . \(port.port) : "
-          + "\(endpoint.target) . \(port.targetPort)"
+      endpoint.ports.filter { $0.transport == transport && $0.port != $0.targetPort }.map { port in
+        "\(endpoint.address) . \(port.port) : \(endpoint.target) . \(port.targetPort)"
       }
     }
   }
