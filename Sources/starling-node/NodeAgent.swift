@@ -11,6 +11,7 @@ struct NodeAgent: ~Copyable {
   private let options: NodeOptions
   private let records: AttachmentFolder
   private var kernel: NodeKernel?
+  private var plugin: PluginKeeper
   private var document: NodeDocument?
   private var documentStamp: FileStamp?
   private var documentDigest = ""
@@ -30,6 +31,7 @@ struct NodeAgent: ~Copyable {
   private var refusal = ""
   private var lastProblem = ""
   private var firewallProblem = ""
+  private var conflict = ""
   private var accessCounts: JSON?
   /// What the file beside the document says.
   private var reported: NodeStatus?
@@ -42,6 +44,7 @@ struct NodeAgent: ~Copyable {
   init(_ options: NodeOptions) {
     self.options = options
     records = AttachmentFolder(options.stateFolder)
+    plugin = PluginKeeper(options)
   }
 
   mutating func run() throws {
@@ -66,8 +69,9 @@ struct NodeAgent: ~Copyable {
   /// Says in the file beside the document how the agent fares, when that changes, and that it is there.
   private mutating func report() {
     let path = NodeStatus.path(forDocument: options.document)
+    let problems = [refusal, lastProblem, plugin.problem, conflict, firewallProblem]
     let status = NodeStatus(
-      problem: [refusal, lastProblem, firewallProblem].first { !$0.isEmpty } ?? "",
+      problem: problems.first { !$0.isEmpty } ?? "",
       unserved: unserved, document: digestInForce, access: accessCounts)
     let isNew = status != reported
     guard isNew || ticks % Self.ticksPerCheck == 0 else { return }
@@ -182,10 +186,8 @@ struct NodeAgent: ~Copyable {
     return sockets
   }
 
-  private func replace(_ path: String, with bytes: [UInt8], mode: UInt32 = 0o600)
-    throws(SystemError)
-  {
-    try Files.replace(path, with: bytes, mode: mode, isOnlyWriter: true)
+  private func replace(_ path: String, with bytes: [UInt8]) throws(SystemError) {
+    try Files.replace(path, with: bytes, isOnlyWriter: true)
   }
 
   private static var milliseconds: Int { Int(SystemClock.instant.nanoseconds / 1_000_000) }
@@ -233,31 +235,7 @@ struct NodeAgent: ~Copyable {
     guard let document, var kernel else { return }
     isDirty = false
     do {
-      let attachments = try records.all()
-      let addresses = try kernel.addresses()
-      let plan = NodePlan(
-        document, nodeMTU: KernelReader.mtu(of: document.underlay, addresses) ?? 1500,
-        own: KernelReader.ownAddresses(addresses),
-        networks: KernelReader.networks(addresses, routes: try kernel.routes()),
-        withoutIPv6: kernel.missingIPv6, dead: dead, attachments: attachments)
-      mtu = plan.mtu
-      note(plan.unserved)
-      try kernel.prepare(plan)
-      try kernel.loadAccess(plan.accessRules)
-      try kernel.load(plan.rules, table: "starling", isInside: true)
-      if document.role == .node {
-        try kernel.load(plan.hostRules, table: "starling-node", isInside: false)
-      }
-      try kernel.apply(plan)
-      if document.role == .node {
-        try tell(document)
-        try reap(attachments, kernel)
-        try chainPlugin()
-        probes.expect(
-          document.slices.filter { plan.unserved[$0.name] == nil }.flatMap { slice in
-            slice.gateways.map { .init(slice: slice.name, gateway: $0.address) }
-          })
-      }
+      try apply(document, &kernel)
       lastProblem = ""
       digestInForce = documentDigest
     } catch {
@@ -267,6 +245,51 @@ struct NodeAgent: ~Copyable {
       // The next check tries again.
     }
     self.kernel = kernel
+  }
+
+  /// The guards come first and go last, so whatever fails in between, no packet for a slice leaves the node.
+  private mutating func apply(_ document: NodeDocument, _ kernel: inout NodeKernel) throws {
+    let attachments = try records.all()
+    let guards = RangeGuard(role: document.role)
+    let held = try guards.held()
+    let addresses = try kernel.addresses()
+    let routes = KernelReader.networks([], routes: try kernel.routes())
+    let (missingIPv6, dead) = (kernel.missingIPv6, dead)
+    func makePlan(_ obstacle: PluginObstacle?) -> NodePlan {
+      NodePlan(
+        document, nodeMTU: KernelReader.mtu(of: document.underlay, addresses) ?? 1500,
+        own: KernelReader.ownAddresses(addresses),
+        networks: KernelReader.networks(addresses, routes: []), routes: routes, held: held,
+        withoutIPv6: missingIPv6, withoutPlugin: obstacle, dead: dead, attachments: attachments)
+    }
+    var plan = makePlan(nil)
+    let holding = Result { [plan] in try guards.hold(plan.guarded, besides: held) }
+    // Even without the guards: a plugin that must not be in the list stops every new Pod.
+    let obstacle = plugin.keep(isNeeded: plan.needsPlugin, now: Self.milliseconds / 1000)
+    if obstacle != nil { plan = makePlan(obstacle) }
+    (mtu, conflict) = (plan.mtu, plan.conflict ?? "")
+    note(plan.unserved)
+    if document.role == .node {
+      try tell(plan.needsPlugin ? document.slices : [])
+      probes.expect(
+        document.slices.filter { plan.mtu[$0.name] != nil }.flatMap { slice in
+          slice.gateways.map { .init(slice: slice.name, gateway: $0.address) }
+        })
+    }
+    try holding.get()
+    try kernel.loadHostRules(plan)
+    // They would keep a namespace alive that has lost its name.
+    if plan.isIdle || (document.role == .node && !kernel.isLinked) { sockets = nil }
+    if plan.isIdle {
+      try kernel.disconnect()
+      for attachment in attachments { try records.remove(attachment.id) }
+    } else {
+      try kernel.prepare(plan)
+      try kernel.loadRules(plan)
+      try kernel.apply(plan)
+      if document.role == .node { try reap(attachments, kernel) }
+    }
+    try guards.release(held, but: plan.guarded)
   }
 
   /// Says once of each slice why it is not served, and that it is again.
@@ -281,12 +304,13 @@ struct NodeAgent: ~Copyable {
   }
 
   /// For the plugin, while the agent is away.
-  private func tell(_ document: NodeDocument) throws {
+  private func tell(_ slices: [NodeDocument.Slice]) throws {
     var namespaces = PodNamespaces()
-    for slice in document.slices where slice.overlay == .pod {
+    for slice in slices where slice.overlay == .pod {
       for namespace in slice.namespaces { namespaces.slices[namespace] = slice.name }
     }
     let path = "\(options.stateFolder)/\(PodNamespaces.fileName)"
+    guard !slices.isEmpty else { return try Files.remove(path) }
     let bytes = namespaces.json.bytes
     if (try? Files.read(path).bytes) == bytes { return }
     try Files.makeDirectory(options.stateFolder)
@@ -305,49 +329,5 @@ struct NodeAgent: ~Copyable {
         try records.remove(attachment.id)
       }
     }
-  }
-
-  /// A copy of the CNI configuration without the plugin, so that `remove` restores it byte for byte.
-  private var originalListPath: String { "\(options.stateFolder)/original.conflist" }
-
-  /// Puts the plugin back where an upgrade or another plugin dropped it.
-  private func chainPlugin() throws {
-    guard !options.cniFolder.isEmpty else { return }
-    // Runtimes take the first file.
-    let names = try Files.names(in: options.cniFolder).filter { name in
-      [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }
-    }
-    guard let first = names.first, first.hasSuffix(".conflist") else { return }
-    let path = "\(options.cniFolder)/\(first)"
-    let original = try Files.read(path).bytes
-    let list = try JSON(parsing: original)
-    if let chained = PluginChain.adding(
-      to: list, agentSocket: options.socket, stateFolder: options.stateFolder)
-    {
-      try replace(originalListPath, with: original)
-      try replace(path, with: chained.bytes + [0x0a], mode: 0o644)
-      say("added \(PluginChain.plugin) to \(path)")
-    }
-  }
-
-  /// Takes away everything that was made here.
-  mutating func remove() throws {
-    if !options.cniFolder.isEmpty {
-      for name in try Files.names(in: options.cniFolder) where name.hasSuffix(".conflist") {
-        let path = "\(options.cniFolder)/\(name)"
-        let list = try JSON(parsing: try Files.read(path).bytes)
-        if let without = PluginChain.removing(from: list) {
-          let original = (try? Files.read(originalListPath).bytes) ?? []
-          let isUnchanged = (try? JSON(parsing: original)) == without
-          try replace(
-            path, with: isUnchanged ? original : without.bytes + [0x0a], mode: 0o644)
-        }
-      }
-    }
-    try Files.remove("\(options.stateFolder)/\(PodNamespaces.fileName)")
-    try Files.remove(originalListPath)
-    try Files.remove(NodeStatus.path(forDocument: options.document))
-    for attachment in try records.all() { try records.remove(attachment.id) }
-    NodeKernel(role: .node, options: options).remove()
   }
 }

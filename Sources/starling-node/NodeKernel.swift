@@ -1,5 +1,6 @@
 import Base
 import Glibc
+import Netlink
 import NodeHost
 import Nodes
 internal import POSIX
@@ -13,7 +14,7 @@ struct NodeKernel {
   private var loaded: [String: String] = [:]
   /// Whether the table of access filters may exist: an earlier process may have left it.
   private var isFiltering = true
-  private var forwarded = ForwardCounters()
+  private var hostTable = HostTable()
 
   init(role: NodeDocument.Role, options: NodeOptions) {
     self.role = role
@@ -21,12 +22,9 @@ struct NodeKernel {
     namespacePath = options.namespacePath
   }
 
-  private var inner: String? { role == .node ? namespace : nil }
-
-  /// Arguments that make `ip` and `bridge` act where the slices' devices are.
-  private func tool(_ name: String, _ arguments: String) -> [String] {
-    [name] + (inner.map { ["-n", $0] } ?? []) + arguments.split(separator: " ").map(String.init)
-  }
+  private var host: IPTool { IPTool() }
+  /// Acts where the slices' devices are.
+  private var inner: IPTool { IPTool(namespace: role == .node ? namespace : nil) }
 
   /// Runs in the agent's namespace, where it has one.
   func inside<Value>(_ body: () throws -> Value) throws -> Value {
@@ -43,11 +41,25 @@ struct NodeKernel {
     return role == .gateway && NetworkSetting.hasIPv6 ? nil : missing
   }
 
+  /// Whether a node has the agent's namespace, and the link into it.
+  var isLinked: Bool {
+    let end = try? inside { if_nametoindex(NodePacketRules.agentLink) }
+    return (end ?? 0) != 0 && hasHostLink
+  }
+
+  private var hasHostLink: Bool { if_nametoindex(NodePacketRules.hostLink) != 0 }
+
   func prepare(_ plan: NodePlan) throws {
     if role == .node {
       try NetworkNamespace.keep(namespacePath)
-      if if_nametoindex(NodePacketRules.hostLink) == 0 { try makeLink() }
-      if plan.usesIPv6 { try NetworkSetting.useIPv6(on: NodePacketRules.hostLink) }
+      if !isLinked { try makeLink() }
+      // Some plugins forward on their own devices only. IPv6 has this setting from Linux 6.17 on (ip-sysctl).
+      let link = NodePacketRules.hostLink
+      if plan.usesIPv4 { try NetworkSetting.write("ipv4/conf/\(link)/forwarding", "1") }
+      if plan.usesIPv6 {
+        try NetworkSetting.useIPv6(on: link)
+        try NetworkSetting.write("ipv6/conf/\(link)/force_forwarding", "1")
+      }
     }
     try inside {
       for (name, value) in Self.settings { try NetworkSetting.write(name, value) }
@@ -68,6 +80,8 @@ struct NodeKernel {
     ("ipv4/fib_multipath_hash_policy", "1"), ("ipv6/fib_multipath_hash_policy", "1"),
     // Replies may come by another gateway than the one that took the question.
     ("ipv4/conf/all/rp_filter", "0"),
+    // The lookup of the way back has to pass `ForwardGate` too.
+    ("ipv4/conf/all/src_valid_mark", "1"),
   ]
 
   /// Devices that are still to be made: a runtime or the machine may have IPv6 off for new ones.
@@ -81,83 +95,46 @@ struct NodeKernel {
     ]
 
   private func makeLink() throws {
-    let (host, agent) = (NodePacketRules.hostLink, NodePacketRules.agentLink)
-    for line in [
-      "link add \(host) type veth peer name \(agent) netns \(namespace)",
-      "-n \(namespace) link set lo up",
-    ] {
-      try Command.run(hostIP(line))
-    }
+    let (outer, agent) = (NodePacketRules.hostLink, NodePacketRules.agentLink)
+    // It leads into a namespace that another program has deleted.
+    if hasHostLink { try host.run("link del \(outer)") }
+    try host.run("link add \(outer) type veth peer name \(agent) netns \(namespace)")
+    try inner.run("link set lo up")
   }
 
   /// Of the node's own network.
-  func addresses() throws -> JSON { try read(["ip", "-j", "addr", "show"]) }
+  func addresses() throws -> JSON { try host.read("addr show") }
 
   /// Of the node's own network, by family.
-  func routes() throws -> [JSON] {
-    try families.map { try read(["ip", "-j", $0, "route", "show"]) }
-  }
+  func routes() throws -> [JSON] { try host.readFamilies("route show") }
 
   /// Restores on both ends of the link what another program removed.
-  private func connect(_ plan: NodePlan, _ inner: JSON) throws {
-    let (host, agent) = (NodePacketRules.hostLink, NodePacketRules.agentLink)
-    func routes(_ device: String, _ more: [String]) throws -> [JSON] {
-      try families.map { family in
-        try read(["ip"] + more + ["-j", family, "route", "show", "dev", device, "proto", "83"])
-      }
+  private func connect(_ plan: NodePlan, _ innerAddresses: JSON) throws {
+    func end(_ device: String, _ tool: IPTool, _ addresses: JSON) throws -> NodeLink.End {
+      let routes = try tool.readFamilies("route show table all dev \(device) proto 83")
+      return NodeLink.end(device, addresses: addresses, routes: routes)
     }
-    let inside = ["-n", namespace]
     let observed = NodeLink(
-      host: NodeLink.end(host, addresses: try addresses(), routes: try routes(host, [])),
-      agent: NodeLink.end(agent, addresses: inner, routes: try routes(agent, inside)))
-    for isInside in [false, true] {
-      let lines = plan.link.commands(from: observed, isInside: isInside)
-      guard !lines.isEmpty else { continue }
-      try Command.run(
-        ["ip"] + (isInside ? inside : []) + ["-force", "-batch", "-"],
-        input: lines.map { "\($0)\n" }.joined())
-    }
+      host: try end(NodePacketRules.hostLink, host, try addresses()),
+      agent: try end(NodePacketRules.agentLink, inner, innerAddresses))
+    try host.run(plan.link.commands(from: observed, isInside: false))
+    try inner.run(plan.link.commands(from: observed, isInside: true))
   }
-
-  private func setRoutingRules(for ranges: Set<IPPrefix>) throws {
-    let observed = try families.map {
-      try read(hostIP("-j \($0) rule show \(RoutingRules.selector)"))
-    }
-    for line in RoutingRules.commands(for: ranges, observed: observed) {
-      try Command.run(hostIP(line))
-    }
-  }
-
-  private func hostIP(_ arguments: String) -> [String] {
-    ["ip"] + arguments.split(separator: " ").map(String.init)
-  }
-
-  /// That `ip` can list.
-  private var families: [String] { NetworkSetting.hasIPv6 ? ["-4", "-6"] : ["-4"] }
 
   // MARK: Devices, routes, neighbours
 
-  private func read(_ words: [String]) throws -> JSON {
-    let output = try Command.run(words)
-    // Nothing to list is printed as nothing.
-    return output.allSatisfy { $0 <= 0x20 } ? .array([]) : try JSON(parsing: output)
-  }
-
   func apply(_ plan: NodePlan) throws {
-    let addresses = try read(tool("ip", "-j addr show"))
+    let addresses = try inner.read("addr show")
     let observed = KernelReader.items(
-      links: try read(tool("ip", "-j -d link show type vxlan")), addresses: addresses,
-      routes: try families.map { try read(tool("ip", "-j \($0) route show proto 83")) },
-      neighbours: try read(tool("ip", "-j neigh show nud permanent")),
-      forwarding: try read(tool("bridge", "-j fdb show")))
+      links: try inner.read("-d link show type vxlan"), addresses: addresses,
+      routes: try inner.readFamilies("route show proto 83"),
+      neighbours: try inner.read("neigh show nud permanent"),
+      forwarding: try IPTool(namespace: inner.namespace, program: "bridge").read("fdb show"))
     let commands = KernelPlan.commands(
-      desired: plan.items, observed: observed, namespace: inner)
+      desired: plan.items, observed: observed, namespace: inner.namespace)
     // What the kernel refuses of one slice keeps no other from being served.
     let failure = run(commands)
-    if role == .node {
-      try connect(plan, addresses)
-      try setRoutingRules(for: Set(plan.link.host.routes.map(\.destination)))
-    }
+    if role == .node { try connect(plan, addresses) }
     if let failure { throw failure }
   }
 
@@ -170,12 +147,10 @@ struct NodeKernel {
     while let first = rest.first {
       let group = rest.prefix { $0.program == first.program && $0.isInside == first.isInside }
       rest = rest.dropFirst(group.count)
-      var words = [first.program.rawValue]
-      if first.isInside { words += ["-n", namespace] }
+      let tool = IPTool(
+        namespace: first.isInside ? namespace : nil, program: first.program.rawValue)
       do throws(Command.Failure) {
-        try Command.run(
-          words + ["-force", "-batch", "-"],
-          input: group.map { "\($0.arguments)\n" }.joined())
+        try tool.run(group.map(\.arguments))
       } catch {
         failure = failure ?? error
       }
@@ -185,29 +160,39 @@ struct NodeKernel {
 
   // MARK: Packet rules
 
+  /// Loads the rules of the node's own network.
+  mutating func loadHostRules(_ plan: NodePlan) throws {
+    guard role == .node, try hostTable.load(plan.hostRules), hasHostLink else { return }
+    // Without these rules the cluster's plugin masqueraded new flows to the link's address, and the agent drops such
+    // flows for as long as they send. The kernel forgets them with the address, which `apply` puts back.
+    try host.run("-4 addr flush dev \(NodePacketRules.hostLink)")
+  }
+
+  /// Loads the rules where the slices' devices are. Packets pass again only with the last table.
+  mutating func loadRules(_ plan: NodePlan) throws {
+    try loadAccess(plan.accessRules)
+    try load(plan.rules, table: "starling")
+    try load(ForwardGate.script, table: ForwardGate.table)
+    for family in IPTool.families {
+      let rules = try inner.read("\(family) rule show")
+      try inner.run(ForwardGate.commands(observed: rules), family: family)
+    }
+  }
+
   /// If the kernel still has the rules that were loaded last, nothing is loaded.
-  mutating func load(_ script: String, table: String, isInside: Bool) throws {
+  private mutating func load(_ script: String, table: String) throws {
     let list = ["nft", "--stateless", "--terse", "list", "table", "inet", table]
-    func here<Value>(_ body: () throws -> Value) throws -> Value {
-      isInside ? try inside(body) : try body()
-    }
-    let listing = try here { try? Command.run(list) }
-    let key = listing.map { "\(script)\($0)" }
+    let key = try inside { try? Command.run(list) }.map { "\(script)\($0)" }
     if let key, loaded[table] == key { return }
-    _ = try here { try Command.run(["nft", "-f", "-"], input: script) }
-    if !isInside, listing == nil {
-      // Without these rules the cluster's plugin masqueraded new flows to the link's address, and the agent drops such
-      // flows for as long as they send. The kernel forgets them with the address, which `apply` puts back.
-      try Command.run(hostIP("-4 addr flush dev \(NodePacketRules.hostLink)"))
-    }
-    let after = try here { try Command.run(list) }
+    _ = try inside { try Command.run(["nft", "-f", "-"], input: script) }
+    let after = try inside { try Command.run(list) }
     loaded[table] = "\(script)\(after)"
   }
 
   /// Loads the access filters, or deletes them if `script` is `nil`.
-  mutating func loadAccess(_ script: String?) throws {
+  private mutating func loadAccess(_ script: String?) throws {
     if let script {
-      try load(script, table: AccessScript.table, isInside: true)
+      try load(script, table: AccessScript.table)
     } else if isFiltering {
       _ = try inside { try Command.run(["nft", "-f", "-"], input: AccessScript.removal) }
     }
@@ -222,34 +207,26 @@ struct NodeKernel {
       })
   }
 
-  /// Returns which chain of another program drops the slices' connections, with the fix; `nil` if they pass.
-  mutating func firewallProblem() throws -> String? {
-    forwarded.observe(
-      try read(["nft", "-j", "list", "counters", "table", "inet", "starling-node"]))
-    guard forwarded.isBlocked,
-      let chain = FirewallChain.dropping(in: try read(["nft", "-j", "list", "chains"])).first
-    else { return nil }
-    return
-      "no recent connection of a slice passed this node's filters, and the chain \(chain) drops by default; "
-      + "unless a NetworkPolicy refused them, run there: "
-      + chain.fix(prefix: NodePacketRules.hostLink, isLast: true)
-  }
+  mutating func firewallProblem() throws -> String? { try hostTable.firewallProblem() }
 
   // MARK: Pods' links
 
-  func podDevices() throws -> [String] {
-    KernelReader.podDevices(try read(tool("ip", "-j addr show")))
+  func podDevices() throws -> [String] { KernelReader.podDevices(try inner.read("addr show")) }
+
+  func drop(_ device: String) throws { try inner.run("link del \(device)") }
+
+  // MARK: Removal
+
+  /// Takes the agent's namespace away, with the link to it.
+  mutating func disconnect() throws {
+    isFiltering = false
+    if hasHostLink { try host.run("link del \(NodePacketRules.hostLink)") }
+    guard Files.exists(namespacePath) else { return }
+    // The kernel frees a namespace later, and until then its devices keep their VXLAN identifiers and the port.
+    let devices = (try? inner.read("link show type vxlan"))?.array ?? []
+    try inner.run(devices.compactMap { $0["ifname"]?.string }.map { "link del \($0)" })
+    try host.run("netns del \(namespace)")
   }
 
-  func drop(_ device: String) throws {
-    try Command.run(tool("ip", "link del \(device)"))
-  }
-
-  /// Takes away everything that `prepare` and `apply` made on a node.
-  func remove() {
-    try? setRoutingRules(for: [])
-    _ = try? Command.run(["nft", "-f", "-"], input: NodePacketRules.hostRemoval)
-    _ = try? Command.run(["ip", "link", "del", NodePacketRules.hostLink])
-    _ = try? Command.run(["ip", "netns", "del", namespace])
-  }
+  mutating func removeHostRules() throws { try hostTable.load(HostRules.empty) }
 }

@@ -9,15 +9,18 @@ struct NodeOptions {
   var namespace = "starling"
   /// Where the runtime looks for configuration lists; empty: the plugin is not put into any.
   var cniFolder = ""
+  /// Where the runtime looks for plugins; empty: another program puts the plugin there.
+  var pluginFolder = ""
   var removes = false
   var asksForHelp = false
 
   static let usage = """
     usage: starling-node [--document FILE] [--state FOLDER] [--socket FILE] [--netns NAME]
-                         [--cni-conf FOLDER] [--remove]
+                         [--cni-conf FOLDER] [--cni-bin FOLDER] [--remove]
 
     Configures this node's network from the document and follows its changes. --remove deletes
-    everything that the agent made.
+    everything that the agent made. While a slice has overlay pod, the agent adds starling-cni to
+    the runtime's list in --cni-conf, and copies it from its own folder to --cni-bin.
     """
 
   struct Problem: Error { var text: String }
@@ -46,6 +49,7 @@ struct NodeOptions {
         }
         namespace = value
       case "--cni-conf": cniFolder = value
+      case "--cni-bin": pluginFolder = value
       default: throw Problem(text: "unknown flag \(flag)")
       }
     }

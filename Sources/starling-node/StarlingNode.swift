@@ -11,8 +11,9 @@ internal import POSIX
       if options.asksForHelp {
         return try Files.write(Array("\(NodeOptions.usage)\n".utf8), to: STDOUT_FILENO, "stdout")
       }
+      if options.removes { return try NodeRemoval.run(options) }
       var agent = NodeAgent(options)
-      if options.removes { try agent.remove() } else { try agent.run() }
+      try agent.run()
     } catch let problem as NodeOptions.Problem {
       Files.complain(problem.text, as: "starling-node")
       try? Files.write(Array("\(NodeOptions.usage)\n".utf8), to: STDERR_FILENO, "stderr")

@@ -17,7 +17,7 @@ from lab import clusters, namespaces
 # Of the slice: its CIDR, the cluster's block, the node's address and its chunk.
 IPV4 = ("10.12.0.0/16", "10.12.16.0/20", "10.12.16.40", "10.12.17.0/28")
 IPV6 = ("fd12:12::/48", "fd12:12:0:1000::/52", "fd12:12:0:1000::28", "fd12:12:0:1000::100/124")
-VERSIONS = ("0.3.1", "0.4.0", "1.0.0", "1.1.0")
+VERSIONS = ("0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0")
 
 
 def reason_to_skip():
@@ -209,7 +209,7 @@ class Conformance(unittest.TestCase):
                 self.assertEqual((code, again), (0, result))
                 self.assertEqual(len(node.links()), 1)
                 checked = self.check(version, pod, result)
-                if version == "0.3.1":
+                if version < "0.4":
                     self.failed(checked, 1)
                 else:
                     self.assertEqual(checked, (0, None))

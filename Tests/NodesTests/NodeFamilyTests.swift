@@ -66,6 +66,8 @@ import Testing
         "addr replace fe80::5301/64 dev starling0 nodad",
         "route replace 10.11.0.0/16 via 169.254.83.2 dev starling0 proto 83 src 192.0.2.11",
         "route replace fd11:11::/48 via fe80::5302 dev starling0 proto 83 src 2001:db8::11",
+        "route replace 10.11.0.0/16 via 169.254.83.2 dev starling0 proto 83 table 7901 src 192.0.2.11",
+        "route replace fd11:11::/48 via fe80::5302 dev starling0 proto 83 table 7901 src 2001:db8::11",
       ])
     #expect(
       all[1] == [
@@ -78,7 +80,10 @@ import Testing
     // A slice that is gone takes its route along, and nothing else.
     let rest = try self.plan([v4, v6].dropLast().map { $0 })
     #expect(
-      lines(rest, from: plan.link)[0] == ["route del fd11:11::/48 dev starling0 proto 83"])
+      lines(rest, from: plan.link)[0] == [
+        "route del fd11:11::/48 dev starling0 proto 83",
+        "route del fd11:11::/48 dev starling0 proto 83 table 7901",
+      ])
   }
 
   /// Without an address that may enter, the kernel chooses.

@@ -1,5 +1,6 @@
 import Base
 import Kubernetes
+import Netlink
 import Testing
 
 @testable import Nodes
@@ -141,14 +142,15 @@ import Testing
     #expect(rules.contains("10.11.16.78 : 10.100.0.3"))
     #expect(rules.contains("10.100.0.3 . tcp . 80"))
     #expect(rules.contains("size set 1380"))
-    #expect(rules.contains("10.11.16.79 . tcp . 80 : 192.168.7.4 . 5432"))
-    let masquerade = "iifname \"starling0\" ip daddr 192.168.7.4 masquerade"
-    #expect(try plan().hostRules.contains(masquerade))
-    #expect(rules.contains("\"sx-blue\" tcp flags syn / syn,rst,ack reject with tcp reset"))
+    #expect(rules.contains("10.11.16.79 . 80 : 192.168.7.4 . 5432"))
+    let outside = try #require(IPPrefix("192.168.7.4/32"))
+    let host = try plan().hostRules.chains.flatMap(\.rules)
+    #expect(host.contains([.from("starling0"), .destination(outside), .masquerade]))
+    #expect(rules.contains("\"sx-blue\" meta l4proto != tcp reject"))
     let pod = NodePlan(try document("pod"), nodeMTU: 1400, dead: [:], attachments: [])
     #expect(pod.mtu == ["blue": 1350])
     #expect(pod.rules.contains("iifname . ip saddr @pods-blue"))
-    #expect(pod.rules.contains("10.11.0.0/16 tcp flags syn / syn,rst,ack reject with tcp reset"))
+    #expect(pod.rules.contains("10.11.0.0/16 meta l4proto != tcp reject"))
   }
 
   @Test func brokenDocumentsAreRefused() throws {
@@ -159,15 +161,5 @@ import Testing
       let json = try JSON(parsing: text)
       #expect(throws: NodeDocument.Problem.self) { try NodeDocument(json) }
     }
-  }
-
-  @Test func thePluginIsChainedOnce() throws {
-    let list: JSON = ["name": "net", "plugins": [["type": "bridge"]]]
-    let chained = try #require(
-      PluginChain.adding(to: list, agentSocket: "/s", stateFolder: "/f"))
-    #expect(chained["plugins"]?.array?.count == 2)
-    #expect(PluginChain.adding(to: chained, agentSocket: "/s", stateFolder: "/f") == nil)
-    #expect(PluginChain.removing(from: chained) == list)
-    #expect(PluginChain.removing(from: list) == nil)
   }
 }

@@ -127,8 +127,7 @@ class NodeCluster:
 
     def start(self):
         self.write()
-        for number, gateway in enumerate(self.gateways):
-            self.agent(gateway, f"gw{number}")
+        self.gateway_agents = [self.agent(gateway, f"gw{number}") for number, gateway in enumerate(self.gateways)]
         for node in self.nodes:
             node.agent = self.agent(node.host, f"node{node.number}")
 

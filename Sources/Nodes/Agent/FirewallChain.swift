@@ -1,4 +1,5 @@
 public import Base
+public import Netlink
 
 /// An nftables chain of another program, such as Docker, ufw or firewalld.
 public struct FirewallChain: Hashable, Sendable, CustomStringConvertible {
@@ -26,8 +27,12 @@ public struct FirewallChain: Hashable, Sendable, CustomStringConvertible {
   }
 
   /// Returns the chains that drop forwarded packets by their policy.
-  public static func dropping(in listing: JSON) -> [FirewallChain] {
-    all(at: "forward", in: listing).filter(\.isDropping)
+  public static func dropping(among chains: [NFBaseChain]) -> [FirewallChain] {
+    chains.filter { $0.hook == .forward && $0.isDropping }.compactMap { chain in
+      var out = FirewallChain(path: chain.path)
+      out?.isDropping = true
+      return out
+    }
   }
 
   /// Returns the command that opens a port.

@@ -1,4 +1,4 @@
-public import Base
+internal import Netlink
 
 /// Notices that a node's filters drop all new connections of slices, by counting them before and after those filters.
 ///
@@ -16,27 +16,22 @@ public struct ForwardCounters: Sendable {
   /// Whether none of the latest connections in one direction passed.
   public var isBlocked: Bool { !blocked.isEmpty }
 
-  /// The counters and their chains, for the table `inet starling-node`.
-  static var declarations: String {
-    [("before", -300), ("after", 300)].flatMap { place, priority in
-      directions.map { "counter \(place)-\($0) { }" }
-        + [
-          "chain \(place)-filters {",
-          "  type filter hook forward priority \(priority); policy accept;",
-        ]
-        + directions.map {
-          "  \($0) \"\(NodePacketRules.hostLink)\" ct state new counter name \(place)-\($0)"
-        } + ["}"]
-    }.joined(separator: "\n  ")
+  /// The chains that count, for `HostRules`.
+  static var chains: [NFTable.Chain] {
+    let devices = [NFTerm.from(NodePacketRules.hostLink), .to(NodePacketRules.hostLink)]
+    let places: [(String, Int32)] = [("before", -300), ("after", 300)]
+    return places.map { place, priority in
+      let rules = zip(directions, devices).map { direction, device -> [NFTerm] in
+        [device, .isNew, .count("\(place)-\(direction)")]
+      }
+      return NFTable.Chain("\(place)-filters", .filter, .forward, priority: priority, rules: rules)
+    }
   }
 
-  /// Reads the output of `nft -j list counters table inet starling-node`.
-  public mutating func observe(_ listing: JSON) {
+  /// Takes the packets of each counter, by name.
+  public mutating func observe(_ counters: [String: Int64]) {
     var growth: [String: Int64] = [:]
-    for item in listing["nftables"]?.array ?? [] {
-      guard let name = item.at("counter", "name")?.string,
-        let packets = item.at("counter", "packets")?.integer
-      else { continue }
+    for (name, packets) in counters {
       growth[name] = packets &- (previous.updateValue(packets, forKey: name) ?? 0)
     }
     for direction in Self.directions {

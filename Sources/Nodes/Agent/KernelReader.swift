@@ -56,7 +56,8 @@ public enum KernelReader {
         }
       }
     }
-    for route in routes.flatMap({ $0.array ?? [] }) where !isOurs(route["dev"]) {
+    for route in routes.flatMap({ $0.array ?? [] })
+    where !isOurs(route["dev"]) && route["protocol"] != "83" {
       guard let destination = route["dst"]?.string.flatMap(prefix) else { continue }
       // A router's route to a whole site: slices may have their ranges in it.
       let isSite = destination.length < (destination.network.family == .v4 ? 16 : 48)

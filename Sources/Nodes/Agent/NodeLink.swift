@@ -9,6 +9,8 @@ public struct NodeLink: Hashable, Sendable {
     public var isUp: Bool
     public var addresses: Set<IPAddress>
     public var routes: Set<Route>
+    /// The routes in `RouteGuards.nodeTable`. Those in the main table are for plugins that skip routing rules.
+    public var guardedRoutes: Set<Route> = []
 
     public init(isUp: Bool = false, addresses: Set<IPAddress> = [], routes: Set<Route> = []) {
       self.isUp = isUp
@@ -52,6 +54,7 @@ public struct NodeLink: Hashable, Sendable {
       let hop = Self.agentAddress(destination.network.family)
       host.routes.insert(Route(destination, via: hop, source: source))
     }
+    host.guardedRoutes = host.routes
     for family in families {
       agent.routes.insert(Route(Self.everywhere(family), via: Self.hostAddress(family)))
     }
@@ -89,17 +92,21 @@ public struct NodeLink: Hashable, Sendable {
       let rest = address.family == .v4 ? "/30 dev \(device)" : "/64 dev \(device) nodad"
       out.append("addr replace \(address)\(rest)")
     }
-    let wanted = Set(new.routes.map(\.destination))
-    for route in old.routes.sorted() where !wanted.contains(route.destination) {
-      out.append("route del \(route.destination) dev \(device) proto \(LinkRequests.routeProtocol)")
-    }
-    for route in new.routes.subtracting(old.routes).sorted() {
-      let source = route.source.map { " src \($0)" } ?? ""
-      out.append(
-        "route replace \(route.destination) via \(route.hop) dev \(device) proto "
-          + "\(LinkRequests.routeProtocol)\(source)")
-    }
-    return out
+    let tail = "dev \(device) proto \(LinkRequests.routeProtocol)"
+    return out + commands(from: old.routes, to: new.routes, tail)
+      + commands(
+        from: old.guardedRoutes, to: new.guardedRoutes, "\(tail) table \(RouteGuards.nodeTable)")
+  }
+
+  private static func commands(from old: Set<Route>, to new: Set<Route>, _ tail: String) -> [String]
+  {
+    let wanted = Set(new.map(\.destination))
+    let gone = old.sorted().filter { !wanted.contains($0.destination) }
+    return gone.map { "route del \($0.destination) \(tail)" }
+      + new.subtracting(old).sorted().map { route in
+        let source = route.source.map { " src \($0)" } ?? ""
+        return "route replace \(route.destination) via \(route.hop) \(tail)\(source)"
+      }
   }
 
   /// Reads one end.
@@ -107,7 +114,7 @@ public struct NodeLink: Hashable, Sendable {
   /// - Parameters:
   ///   - device: its name.
   ///   - addresses: of `ip -j addr show`.
-  ///   - routes: of `ip -j route show dev <device> proto 83`, of each family.
+  ///   - routes: of `ip -j route show table all dev <device> proto 83`, of each family.
   public static func end(_ device: String, addresses: JSON, routes: [JSON]) -> End {
     let link = (addresses.array ?? []).first { $0["ifname"]?.string == device }
     var out = End()
@@ -123,7 +130,9 @@ public struct NodeLink: Hashable, Sendable {
         let destination = text == "default" ? everywhere(hop.family) : KernelReader.prefix(text)
       else { continue }
       let source = item["prefsrc"]?.string.flatMap { IPAddress($0) }
-      out.routes.insert(Route(destination, via: hop, source: source))
+      let route = Route(destination, via: hop, source: source)
+      if item["table"] == nil { out.routes.insert(route) }
+      if item["table"]?.string == "\(RouteGuards.nodeTable)" { out.guardedRoutes.insert(route) }
     }
     return out
   }

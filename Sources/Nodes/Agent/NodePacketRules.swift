@@ -9,34 +9,6 @@ public enum NodePacketRules {
   public static let agentLink = "node0"
   public static let hostLink = "starling0"
 
-  /// Keeps masquerading of the cluster's own plugin off: the first binding of a connection stands,
-  /// and an address bound to itself stays as it is. Endpoints outside of the cluster have no route to the slice, so
-  /// they see the node's address.
-  static func hostScript(_ document: NodeDocument) -> String {
-    let outside = Set(document.slices.flatMap(\.endpoints).filter(\.isOutside).map(\.target))
-    let masquerade = outside.sorted().map { address in
-      let ip = address.family == .v4 ? "ip" : "ip6"
-      return "    iifname \"\(hostLink)\" \(ip) daddr \(address) masquerade\n"
-    }
-    return """
-      table inet starling-node
-      delete table inet starling-node
-      table inet starling-node {
-        \(ForwardCounters.declarations)
-        chain postrouting {
-          type nat hook postrouting priority srcnat - 1; policy accept;
-      \(masquerade.joined())\
-          oifname "\(hostLink)" meta nfproto ipv4 snat ip to ip saddr
-          oifname "\(hostLink)" meta nfproto ipv6 snat ip6 to ip6 saddr
-          iifname "\(hostLink)" meta nfproto ipv4 snat ip to ip saddr
-          iifname "\(hostLink)" meta nfproto ipv6 snat ip6 to ip6 saddr
-        }
-      }
-
-      """
-  }
-  public static let hostRemoval = "table inet starling-node\ndelete table inet starling-node\n"
-
   static func script(
     _ document: NodeDocument, mtu: [String: Int], attachments: [Attachment]
   ) -> String {
@@ -69,19 +41,23 @@ public enum NodePacketRules {
       chain("clamp", "filter hook forward priority mangle; policy accept", clamp),
       chain("forward", "filter hook forward priority filter; policy drop", forward),
     ]
-    let input =
-      document.role == .gateway
-      ? []
-      : [
-        chain(
-          "input", "filter hook input priority filter; policy drop",
-          [
-            "iifname \"lo\" accept", "ct state established,related accept",
-            "meta l4proto { icmp, icmpv6 } accept",
-          ])
-      ]
-    let body = (sets + chains + input).joined()
+    let body = (sets + chains + [input(document.role)]).joined()
     return "table \(table)\ndelete table \(table)\ntable \(table) {\n\(body)}\n"
+  }
+
+  /// The namespace itself answers nothing from a slice but an echo. A gateway's rules name no slice, because its tunnel
+  /// device may come before the document.
+  private static func input(_ role: NodeDocument.Role) -> String {
+    let open = ["ct state established,related accept", "meta l4proto { icmp, icmpv6 } accept"]
+    let hook = "filter hook input priority filter"
+    guard role == .gateway else {
+      return chain("input", "\(hook); policy drop", ["iifname \"lo\" accept"] + open)
+    }
+    let rules = [GatewayDevice.namePrefix, KernelReader.devicePrefix].flatMap { prefix in
+      let device = "iifname \"\(prefix)*\""
+      return open.map { "\(device) \($0)" } + NodeRules.refusal(device)
+    }
+    return chain("input", "\(hook); policy accept", rules)
   }
 
   static func access(_ document: NodeDocument, attachments: [Attachment]) -> AccessScript {
@@ -212,7 +188,8 @@ public enum NodePacketRules {
   private static func clamping(_ slice: NodeDocument.Slice, _ mtu: Int) -> [String] {
     let size = mtu - (slice.family == .v4 ? 40 : 60)
     let rule =
-      "tcp flags syn / syn,rst tcp option maxseg size > \(size) tcp option maxseg size set \(size)"
+      "tcp flags & (syn|rst) == syn tcp option maxseg size > \(size) "
+      + "tcp option maxseg size set \(size)"
     return ["iifname", "oifname"].map { "\($0) \"\(slice.device)\" \(rule)" }
   }
 

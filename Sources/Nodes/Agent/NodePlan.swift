@@ -1,4 +1,5 @@
 public import Base
+public import Netlink
 internal import Slices
 
 /// The kernel items and packet rules that follow from the document of a node or a gateway.
@@ -9,46 +10,89 @@ public struct NodePlan: Hashable, Sendable {
   /// The access filters, for the same namespace; `nil` without any.
   public var accessRules: String?
   /// The rules for the node's own namespace.
-  public var hostRules: String
+  public var hostRules: NFTable
   /// The link from the node's own network to the agent's and back.
   public var link: NodeLink
   public var mtu: [String: Int]
   /// Slices that cannot be served here, and why.
   public var unserved: [String: String] = [:]
 
+  /// The ranges whose packets may go nowhere but into a slice, served or not.
+  public var guarded: Set<IPPrefix> = []
+  /// A route that another program has added in a guarded range, for people; `nil` if there is none.
+  public var conflict: String?
+  /// Some slice that is served has overlay `pod`.
+  public var needsPlugin = false
+  /// The node needs neither the agent's namespace nor the link to it.
+  public var isIdle = false
+
   /// Some slice that is served has addresses of IPv6.
   public var usesIPv6 = false
+  public var usesIPv4 = false
 
   /// Computes the plan for a document.
   ///
   /// - Parameters:
   ///   - nodeMTU: of the device that VXLAN packets leave by.
   ///   - own: the node's own addresses.
-  ///   - networks: that the node reaches without slices.
+  ///   - networks: of the node's devices.
+  ///   - routes: the destinations of other programs' routes.
+  ///   - held: the ranges that are guarded already.
   ///   - missing: why the node's network lacks IPv6; `nil`: it has it.
+  ///   - obstacle: why new Pods cannot get a link; `nil`: they can.
   ///   - dead: gateways that do not answer, by slice.
   ///   - attachments: of Pods.
   public init(
     _ document: NodeDocument, nodeMTU: Int, own: Set<IPAddress> = [],
-    networks: Set<IPPrefix> = [],
-    withoutIPv6 missing: String? = nil, dead: [String: Set<IPAddress>],
-    attachments: [Attachment]
+    networks: Set<IPPrefix> = [], routes: Set<IPPrefix> = [], held: Set<IPPrefix> = [],
+    withoutIPv6 missing: String? = nil, withoutPlugin obstacle: PluginObstacle? = nil,
+    dead: [String: Set<IPAddress>], attachments: [Attachment]
   ) {
     items = []
     mtu = [:]
     var document = document
     let taken = Self.taken(document, networks)
-    // A cluster without IPv6 takes part in a dual-stack slice with IPv4.
-    if missing != nil { document.slices.removeAll(where: \.isTwin) }
+    let routes = routes.sorted()
     for slice in document.slices {
+      let route = routes.first(where: slice.cidr.overlaps)
+      // A later route does not take a slice's range away: its clients' packets would leave the node unencrypted.
+      let overlap =
+        taken.first(where: slice.cidr.overlaps) ?? (held.contains(slice.cidr) ? nil : route)
+      if overlap == nil {
+        guarded.insert(slice.cidr)
+        if let route {
+          conflict =
+            "another program has added a route to \(route), which overlaps \(slice.cidr) of the slice "
+            + "\(slice.name) and is not used for it; delete the route, or give the slice another range"
+        }
+      }
       if slice.family == .v6, let missing {
-        unserved[slice.name] = missing
-      } else if let range = taken.first(where: slice.cidr.overlaps) {
-        unserved[slice.name] = "\(slice.cidr) overlaps \(range), which the cluster itself uses"
+        // A cluster without IPv6 takes part in a dual-stack slice with IPv4.
+        if !slice.isTwin { unserved[slice.name] = missing }
+      } else if let overlap {
+        unserved[slice.name] = "\(slice.cidr) overlaps \(overlap), which the cluster itself uses"
       }
     }
-    document.slices.removeAll { [unserved] in unserved[$0.name] != nil }
+    // The links of running Pods end with the agent's namespace, and nothing brings them back.
+    let linked = Set(attachments.map(\.slice)).intersection(document.slices.map(\.name))
+    document.slices.removeAll { [unserved] in
+      unserved[$0.name] != nil || (missing != nil && $0.isTwin)
+    }
+    if let obstacle {
+      for slice in document.slices where slice.overlay == .pod {
+        unserved[slice.name] = "\(obstacle)"
+      }
+      // Pods that have a link keep their traffic.
+      document.slices.removeAll { [unserved] in
+        unserved[$0.name] != nil && !linked.contains($0.name)
+      }
+    }
+    if document.role == .node {
+      needsPlugin = obstacle == nil && document.slices.contains { $0.overlay == .pod }
+      isIdle = document.slices.isEmpty && linked.isEmpty
+    }
     usesIPv6 = document.slices.contains { $0.family == .v6 }
+    usesIPv4 = document.slices.contains { $0.family == .v4 }
     for slice in document.slices {
       let mtu = SliceMTU.of(
         tunnel: slice.tunnelMTU, node: nodeMTU, underlay: document.underlay.family)
@@ -78,13 +122,14 @@ public struct NodePlan: Hashable, Sendable {
     rules = NodePacketRules.script(document, mtu: mtu, attachments: attachments)
     let access = NodePacketRules.access(document, attachments: attachments)
     accessRules = access.isEmpty ? nil : access.text
-    hostRules = NodePacketRules.hostScript(document)
     link =
       document.role == .gateway
       ? NodeLink()
       : NodeLink(
         entries: document.slices.map { ($0.cidr, source: Self.source($0, document.underlay, own)) },
         families: usesIPv6 ? [.v4, .v6] : [.v4])
+    let outside = document.slices.flatMap(\.endpoints).filter(\.isOutside).map(\.target)
+    hostRules = HostRules.table(guarding: guarded, routes: link.host.routes, outside: Set(outside))
   }
 
   /// Ranges of the cluster's own nodes, Pods and Services, ascending. A slice that overlaps one would take its

@@ -43,6 +43,9 @@ public struct CNIPlugin<Host: CNIHost> {
     switch environment.verb {
     case .add: return try add(environment, configuration)
     case .check: try check(environment, configuration)
+    case .delete where host.record(environment.attachment) == nil:
+      // A Pod outside of slices ends even if the agent's folder or namespace is broken.
+      try? delete(environment.attachment)
     case .delete: try delete(environment.attachment)
     case .collect: try collect(configuration)
     // Without the agent all Pods but those of its slices still start. An error here would make the

@@ -1,5 +1,6 @@
 /// Versions of the CNI specification that the plugin speaks.
 public enum CNIVersion: String, CaseIterable, Hashable, Comparable, Sendable {
+  case v030 = "0.3.0"
   case v031 = "0.3.1"
   case v040 = "0.4.0"
   case v100 = "1.0.0"
@@ -27,7 +28,7 @@ public enum CNIVerb: String, CaseIterable, Hashable, Sendable {
   /// The first version of the specification that has it.
   public var since: CNIVersion {
     switch self {
-    case .add, .delete, .version: .v031
+    case .add, .delete, .version: .v030
     case .check: .v040
     case .collect, .status: .v110
     }

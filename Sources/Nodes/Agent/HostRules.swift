@@ -1,0 +1,54 @@
+internal import Base
+public import Netlink
+
+/// The one nftables table in the node's own network.
+public enum HostRules {
+  /// The table without chains: loading it deletes the table.
+  public static let empty = NFTable("starling-node")
+
+  /// - Parameters:
+  ///   - ranges: whose packets may leave by the agent's link only.
+  ///   - routes: of the slices that are served.
+  ///   - outside: endpoints outside of the cluster.
+  static func table(
+    guarding ranges: Set<IPPrefix>, routes: Set<NodeLink.Route>, outside: Set<IPAddress>
+  ) -> NFTable {
+    var table = empty
+    guard !ranges.isEmpty else { return table }
+    // For as long as a routing rule of another program comes before the agent's.
+    let leaks = ranges.sorted().map { range -> [NFTerm] in
+      [.destination(range), .notTo(link), .drop]
+    }
+    table.chains = [NFTable.Chain("leaks", .filter, .postrouting, priority: 0, rules: leaks)]
+    guard !routes.isEmpty else { return table }
+    // Just before `srcnat`, where the cluster's plugin masquerades.
+    let sources = NFTable.Chain(
+      "postrouting", .nat, .postrouting, priority: 99, rules: sources(routes, outside))
+    table.chains += ForwardCounters.chains + [sources]
+    return table
+  }
+
+  private static let link = NodePacketRules.hostLink
+
+  /// The first binding of a connection stands, and an address that is bound to itself stays as it is.
+  private static func sources(_ routes: Set<NodeLink.Route>, _ outside: Set<IPAddress>)
+    -> [[NFTerm]]
+  {
+    var rules: [[NFTerm]] = []
+    // Endpoints outside of the cluster have no route to the slice, so they see the node's address.
+    for address in outside.sorted() {
+      guard let host = IPPrefix(address, length: address.family.bits) else { continue }
+      rules.append([.from(link), .destination(host), .masquerade])
+    }
+    // A program in the node's network gets its source for the ClusterIP, before the slice's route is known: the address
+    // of another device, or with IPVS the ClusterIP itself. The agent knows it by the node's address only.
+    for route in routes.sorted() {
+      guard let source = route.source else { continue }
+      rules.append([.to(link), .destination(route.destination), .isLocal, .source(source)])
+    }
+    for device in [NFTerm.to(link), .from(link)] {
+      rules += [[device, .keepSource(.v4)], [device, .keepSource(.v6)]]
+    }
+    return rules
+  }
+}

@@ -1,0 +1,47 @@
+import Netlink
+import NetlinkIO
+import Nodes
+internal import POSIX
+
+/// Keeps the table of `HostRules` in the node's own network, where the agent runs no `nft`.
+struct HostTable {
+  private var loaded: (table: NFTable, contents: [[UInt16: [UInt8]]])?
+  private var forwarded = ForwardCounters()
+
+  /// If the kernel still has what was loaded last, nothing is loaded.
+  ///
+  /// - Returns: whether the kernel lacked the table until now.
+  @discardableResult
+  mutating func load(_ table: NFTable) throws -> Bool {
+    let found = try Self.contents(of: table)
+    if found.isEmpty, table.chains.isEmpty { return false }
+    if loaded?.table == table, loaded?.contents == found { return false }
+    try Self.request(table.replacement, "cannot write the nftables table inet \(table.name)")
+    loaded = (table, try Self.contents(of: table))
+    return found.isEmpty
+  }
+
+  /// Returns which chain of another program drops the slices' connections, with the fix; `nil` if they pass.
+  mutating func firewallProblem() throws -> String? {
+    let table = HostRules.empty
+    forwarded.observe(table.counters(try Self.request(table.counterListing)))
+    guard forwarded.isBlocked else { return nil }
+    let chains = NFBaseChain.all(in: try Self.request(NFBaseChain.listing))
+    return FirewallChain.dropping(among: chains).first.map { chain in
+      "no recent connection of a slice passed this node's filters, and the chain \(chain) drops by default; "
+        + "unless a NetworkPolicy refused them, run there: "
+        + chain.fix(prefix: NodePacketRules.hostLink, isLast: true)
+    }
+  }
+
+  private static func contents(of table: NFTable) throws -> [[UInt16: [UInt8]]] {
+    table.contents(try table.listing.flatMap { try request($0) })
+  }
+
+  @discardableResult
+  private static func request(
+    _ message: [UInt8], _ what: String = "cannot read nftables"
+  ) throws -> [NetlinkReply] {
+    try NetlinkSocket(.netfilter).request(message, what)
+  }
+}
