@@ -37,31 +37,49 @@ public enum RemovalObjects {
 
   public static let cleaner = ObjectKey(namespace: ClusterSurvey.namespace, name: "starling-remove")
 
+  /// As in `node-agent.yaml`.
+  private static var withoutVirtualNodes: JSON {
+    let terms: JSON = [
+      ["key": "eks.amazonaws.com/compute-type", "operator": "NotIn", "values": ["fargate"]],
+      ["key": "type", "operator": "NotIn", "values": ["virtual-kubelet"]],
+    ]
+    return [
+      "requiredDuringSchedulingIgnoredDuringExecution": [
+        "nodeSelectorTerms": [["matchExpressions": terms]]
+      ]
+    ]
+  }
+
   /// Runs once on every node: takes back what the agent made of the node's network, then its files. A Pod that is ready
   /// is done.
   public static func nodeCleaner(image: String) -> InstallObject {
     let labels: JSON = .texts(["app.kubernetes.io/name": cleaner.name])
     // The parents, and each once: a file that is a mount point anywhere in the Pod cannot be deleted.
+    // /opt, because the kubelet cannot create a missing /opt/cni/bin in a read-only parent.
     let folders = [
-      ("lib", "/var/lib", "/var/lib"), ("run", "/run", "/run"),
-      ("conf", "/etc/cni/net.d", "/etc/cni/net.d"), ("bin", "/opt/cni/bin", "/host/bin"),
+      ("lib", "/var/lib"), ("run", "/run"), ("conf", "/etc/cni/net.d"), ("opt", "/opt"),
     ]
-    // A folder that is a mount point stays, empty.
+    // The image is the installed one, and agents of earlier releases leave the plugin's program alone. A folder that is
+    // a mount point stays, empty.
     let script = """
       mkdir -p /var/lib/starling
-      starling-node --remove --cni-conf /etc/cni/net.d
-      rm -rf /host/bin/starling-cni /host/bin/.starling-cni
+      if starling-node --help | grep -q -e --cni-bin; then
+        starling-node --remove --cni-conf /etc/cni/net.d --cni-bin /opt/cni/bin
+      else
+        starling-node --remove --cni-conf /etc/cni/net.d
+        test ! -w /opt/cni/bin || rm -f /opt/cni/bin/starling-cni /opt/cni/bin/.starling-cni
+      fi
       for folder in /var/lib/starling /run/starling; do
         rm -rf $folder || busybox grep -q " $folder " /proc/mounts
       done
       """
-    let mounts = folders.map { name, _, path in
+    let mounts = folders.map { name, path in
       JSON.object([
         "name": .string(name), "mountPath": .string(path),
         "mountPropagation": name == "run" ? "Bidirectional" : nil,
       ])
     }
-    let volumes = folders.map { name, path, _ -> JSON in
+    let volumes = folders.map { name, path -> JSON in
       ["name": .string(name), "hostPath": ["path": .string(path), "type": "DirectoryOrCreate"]]
     }
     let object = KubernetesObject(
@@ -75,6 +93,8 @@ public enum RemovalObjects {
               "hostNetwork": true, "automountServiceAccountToken": false,
               "enableServiceLinks": false,
               "terminationGracePeriodSeconds": 0, "tolerations": [["operator": "Exists"]],
+              "nodeSelector": .texts([NodeNetworkPlanner.systemLabel: "linux"]),
+              "affinity": ["nodeAffinity": withoutVirtualNodes],
               "initContainers": [
                 [
                   "name": "remove", "image": .string(image),

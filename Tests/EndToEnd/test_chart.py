@@ -120,14 +120,15 @@ class Chart(unittest.TestCase):
                 "service": {"type": "NodePort", "annotations": {"example.org/internal": "true"}},
                 "storage": {"size": "5Gi", "className": "fast"},
                 "resources": {"limits": {"memory": "1Gi"}}, "nodeSelector": {"disk": "ssd"}},
-            "nodeAgent": {"tolerations": [{"key": "edge"}], "feedResources": {"requests": {"cpu": "1m"}}},
+            "nodeAgent": {"tolerations": [{"key": "edge"}], "feedResources": {"requests": {"cpu": "1m"}},
+                          "cni": {"confFolder": "/etc/net.d", "binFolder": "/home/kubernetes/bin"}},
         }, namespace="mesh")
         image, node_image = "registry.example.org/starling:7", "registry.example.org/starling-node:8"
 
         spec = objects["StatefulSet", "mesh", "starling"]["spec"]
         pod = spec["template"]["spec"]
         peer = pod["containers"][0]
-        self.assertEqual((peer["image"], pod["nodeSelector"]), (image, {"disk": "ssd"}))
+        self.assertEqual((peer["image"], pod["nodeSelector"]), (image, {"disk": "ssd", "kubernetes.io/os": "linux"}))
         self.assertEqual(peer["resources"], {
             "requests": {"cpu": "50m", "memory": "96Mi"}, "limits": {"memory": "1Gi"}})
         self.assertEqual(
@@ -143,7 +144,13 @@ class Chart(unittest.TestCase):
         self.assertEqual(service["metadata"]["annotations"], {"example.org/internal": "true"})
 
         agent = objects["DaemonSet", "mesh", "starling-node"]["spec"]["template"]["spec"]
-        self.assertEqual([c["image"] for c in agent["initContainers"] + agent["containers"]], [node_image] * 2 + [image])
+        self.assertEqual([c["image"] for c in agent["containers"]], [node_image, image])
+        self.assertEqual(
+            agent["containers"][0]["command"][1:], ["--cni-conf", "/etc/net.d", "--cni-bin", "/home/kubernetes/bin"])
+        mounted = {mount["name"]: mount["mountPath"] for mount in agent["containers"][0]["volumeMounts"]}
+        folders = {volume["name"]: volume.get("hostPath", {}).get("path") for volume in agent["volumes"]}
+        for name, path in (("conf", "/etc/net.d"), ("bin", "/home/kubernetes/bin")):
+            self.assertEqual((mounted[name], folders[name]), (path, path))
         self.assertEqual(agent["tolerations"], [{"key": "edge"}])
         self.assertEqual(agent["containers"][1]["resources"]["requests"], {"cpu": "1m", "memory": "32Mi"})
 

@@ -19,8 +19,10 @@ peer:
   affinity: {}
   tolerations: []
 
-# On every node that the selector and the tolerations allow; by default on all.
+# On every node that the selector and the tolerations allow; by default on all with Linux.
 nodeAgent:
+  # The runtime's CNI folders, for overlay pod; empty: /etc/cni/net.d and /opt/cni/bin. GKE has /home/kubernetes/bin.
+  cni: {confFolder: "", binFolder: ""}
   resources: {}
   # Of the container beside the agent that follows the API server.
   feedResources: {}

@@ -29,19 +29,19 @@ spec:
       priorityClassName: system-node-critical
       terminationGracePeriodSeconds: 5
       tolerations: [{operator: Exists}]
-      initContainers:
-        # Appears whole under its name: a runtime never starts half a plugin.
-        - name: plugin
-          image: starling-node
-          command:
-            - sh
-            - -ec
-            - cp /usr/bin/starling-cni /host/bin/.starling-cni && mv -f /host/bin/.starling-cni /host/bin/starling-cni
-          volumeMounts: [{name: bin, mountPath: /host/bin}]
+      nodeSelector: {kubernetes.io/os: linux}
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+              # Virtual nodes run no DaemonSets.
+              - matchExpressions:
+                  - {key: eks.amazonaws.com/compute-type, operator: NotIn, values: [fargate]}
+                  - {key: type, operator: NotIn, values: [virtual-kubelet]}
       containers:
         - name: agent
           image: starling-node
-          command: [starling-node, --cni-conf, /etc/cni/net.d]
+          command: [starling-node, --cni-conf, /etc/cni/net.d, --cni-bin, /opt/cni/bin]
           securityContext:
             # Mounts its network namespace where the plugin finds it, which only privileged containers may.
             privileged: true
@@ -53,6 +53,7 @@ spec:
             - {name: run, mountPath: /run/starling}
             - {name: netns, mountPath: /run/netns, mountPropagation: Bidirectional}
             - {name: conf, mountPath: /etc/cni/net.d}
+            - {name: bin, mountPath: /opt}
         - name: feed
           image: starling
           command: [starling-node-feed, --node, $(NODE)]
@@ -63,6 +64,8 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+            # With SELinux, other types may not write to a folder of the node.
+            seLinuxOptions: {type: spc_t}
           resources:
             requests: {cpu: 5m, memory: 32Mi}
             limits: {memory: 256Mi}
@@ -80,5 +83,6 @@ spec:
         - {name: state, hostPath: {path: /var/lib/starling, type: DirectoryOrCreate}}
         - {name: run, hostPath: {path: /run/starling, type: DirectoryOrCreate}}
         - {name: netns, hostPath: {path: /run/netns, type: DirectoryOrCreate}}
-        - {name: bin, hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}}
+        # Not /opt/cni/bin: if that is missing in a read-only parent, the Pod would not start.
+        - {name: bin, hostPath: {path: /opt, type: DirectoryOrCreate}}
         - {name: conf, hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}}

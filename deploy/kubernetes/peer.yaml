@@ -35,6 +35,7 @@ spec:
       enableServiceLinks: false
       priorityClassName: system-cluster-critical
       terminationGracePeriodSeconds: 15
+      nodeSelector: {kubernetes.io/os: linux}
       securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch}
       containers:
         - name: peer

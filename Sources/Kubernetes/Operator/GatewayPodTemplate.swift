@@ -24,6 +24,7 @@ struct GatewayPodTemplate: Hashable, Sendable {
         "serviceAccountName": .string(GatewayWorkloads.serviceAccount),
         "automountServiceAccountToken": false, "enableServiceLinks": false,
         "priorityClassName": "system-cluster-critical", "terminationGracePeriodSeconds": 10,
+        "nodeSelector": .texts([NodeNetworkPlanner.systemLabel: "linux"]),
         "affinity": .object(["podAntiAffinity": apart, "nodeAffinity": nodeAffinity]),
         "containers": [gateway, node, feed],
         "volumes": [

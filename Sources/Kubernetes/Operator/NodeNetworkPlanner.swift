@@ -11,9 +11,14 @@ public struct NodeNetworkPlanner: Sendable {
   public static let watched: [ResourceType] = [.nodes, .pods, .nodeNetworks]
   /// The fields that are read, keyed by watched type.
   public static let keeps: [ResourceType: [[String]]] = [
-    .nodes: [["spec", "taints"], ["spec", "podCIDRs"], ["status", "addresses"]],
+    .nodes: [
+      ["metadata", "labels", systemLabel], ["spec", "taints"], ["spec", "podCIDRs"],
+      ["status", "addresses"],
+    ],
     .pods: NodePods.keeps,
   ]
+  /// The kubelet's label for the operating system of its node.
+  public static let systemLabel = "kubernetes.io/os"
   /// A tunnel's inner MTU, unless a path is narrower.
   static let tunnelMTU: Int64 = 1420
 

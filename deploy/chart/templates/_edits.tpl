@@ -47,6 +47,21 @@
 {{- $own := ternary $.values.nodeAgent.feedResources $.values.nodeAgent.resources (eq .name "feed") }}
 {{- $_ := set . "resources" (mergeOverwrite .resources $own) }}
 {{- end }}
+{{- $cni := .values.nodeAgent.cni | default dict }}
+{{- with $cni.confFolder }}{{ include "starling.cniFolder" (dict "pod" $.object.spec.template.spec "name" "conf" "path" .) }}{{ end }}
+{{- with $cni.binFolder }}{{ include "starling.cniFolder" (dict "pod" $.object.spec.template.spec "name" "bin" "path" .) }}{{ end }}
+{{- end }}
+
+{{- /* The agent sees a folder under the node's path, so that its messages name the right one. */}}
+{{- define "starling.cniFolder" }}
+{{- $agent := index .pod.containers 0 }}
+{{- $command := list }}
+{{- range $agent.command }}
+{{- $command = append $command (eq (last $command | toString) (printf "--cni-%s" $.name) | ternary $.path .) }}
+{{- end }}
+{{- $_ := set $agent "command" $command }}
+{{- range $agent.volumeMounts }}{{ if eq .name $.name }}{{ $_ := set . "mountPath" $.path }}{{ end }}{{ end }}
+{{- range .pod.volumes }}{{ if eq .name $.name }}{{ $_ := set .hostPath "path" $.path }}{{ end }}{{ end }}
 {{- end }}
 
 {{- /* Gateways may run these images and no others. */}}
@@ -59,8 +74,9 @@
 
 {{- define "starling.pod" }}
 {{- $pod := .template.spec }}
-{{- range concat ($pod.initContainers | default list) $pod.containers }}{{ $_ := set . "image" (index $.images .image) }}{{ end }}
-{{- range $key := list "nodeSelector" "affinity" "tolerations" }}
+{{- range $pod.containers }}{{ $_ := set . "image" (index $.images .image) }}{{ end }}
+{{- with .values.nodeSelector }}{{ $_ := set $pod "nodeSelector" (mergeOverwrite $pod.nodeSelector .) }}{{ end }}
+{{- range $key := list "affinity" "tolerations" }}
 {{- with index $.values $key }}{{ $_ := set $pod $key . }}{{ end }}
 {{- end }}
 {{- with .values.podAnnotations }}{{ $_ := set $.template.metadata "annotations" . }}{{ end }}
