@@ -100,7 +100,9 @@ enum IdentityFile {
       let secrets = try IdentityBundle.Secrets(store)
       let json = try await engine.read { IdentityBundle(identity, $0, secrets, seeds: seeds).json }
       let known = try? Files.read(path(store.directory), limit: IdentityBundle.limit).bytes
-      if json != known { try Files.replace(path(store.directory), with: json) }
+      guard json != known else { return }
+      try Files.replace(path(store.directory), with: json)
+      store.handOverFiles()
     } catch {
       logger.warning("identity file not written", metadata: ["error": "\(error)"])
     }
@@ -115,6 +117,7 @@ enum PeerStore {
   ) throws -> ChangesetStore {
     let store = try ChangesetStore(
       directory: configuration.dataDir, maximumBytes: configuration.limits.storeBytes)
+    defer { store.handOverFiles() }
     for finding in store.findings { logger.warning("\(finding)") }
     try IdentityFile.restore(to: store, logger: logger)
     return store

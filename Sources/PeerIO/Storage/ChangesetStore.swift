@@ -22,6 +22,8 @@ public final class ChangesetStore: Sendable {
   /// The file was damaged, and replaced by one with what could be read.
   package let wasSalvaged: Bool
   private let lock: DirectoryLock
+  /// As found at the start: the peer may write its key again.
+  private let otherUser: DirectoryOwner?
   private let state: Mutex<State>
 
   typealias Completion = @Sendable (Result<Void, StorageError>) -> Void
@@ -49,6 +51,9 @@ public final class ChangesetStore: Sendable {
     self.directory = directory
     path = "\(directory)/\(StoreSchema.fileName)"
     lock = try DirectoryLock(directory: directory)
+    let otherUser = DataFiles.otherUser(of: directory)
+    self.otherUser = otherUser
+    defer { DataFiles.handOver(directory, to: otherUser) }
     let exposure = DataFiles.protect(directory)
     try StoreReplacement.finish(path)
     mark = try StoreMark(directory: directory)
@@ -92,7 +97,13 @@ public final class ChangesetStore: Sendable {
     queue.inDatabase { _ in }
     failWaiting()
     try? queue.close()
+    handOverFiles()
     lock.release()
+  }
+
+  /// If root runs the peer of another user, gives that user the files that were made since the start.
+  package func handOverFiles() {
+    DataFiles.handOver(directory, to: otherUser)
   }
 
   /// - Throws: `closed`.

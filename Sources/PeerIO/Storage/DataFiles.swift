@@ -50,6 +50,21 @@ package enum DataFiles {
     return exposure
   }
 
+  /// Returns the user whose peer lives in a directory, if this process is root and that user is not. A peer whose key
+  /// is root's stays root's, whoever owns the directory.
+  static func otherUser(of directory: String) -> DirectoryOwner? {
+    DirectoryOwner(directory).flatMap { $0.owns("peer.key") ? $0 : nil }
+  }
+
+  /// Gives that user the daemon's files that root has made.
+  static func handOver(_ directory: String, to owner: DirectoryOwner?) {
+    guard let owner else { return }
+    for name in (try? Files.names(in: directory)) ?? []
+    where prefixes.contains(where: { name.hasPrefix($0) }) {
+      owner.give(name)
+    }
+  }
+
   /// `peer.key.0123456789ab.new`. Earlier builds wrote up to 16 digits.
   private static func isTemporary(_ name: String) -> Bool {
     let parts = name.split(separator: ".")

@@ -4,16 +4,17 @@ internal import POSIX
 internal import Synchronization
 
 /// One daemon a data directory: an advisory lock that ends with the process, however it ends.
-final class DirectoryLock: Sendable {
+package final class DirectoryLock: Sendable {
   /// -1 once it is released.
   private let file: Mutex<Int32>
 
-  init(directory: String) throws(StorageError) {
+  package init(directory: String) throws(StorageError) {
     let path = "\(directory)/lock"
-    let file = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+    let file = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
     guard file >= 0 else {
       throw .unusable(path: path, reason: SystemError.last.reason)
     }
+    DirectoryOwner(directory)?.give("lock")
     guard flock(file, LOCK_EX | LOCK_NB) == 0 else {
       let holder = Self.holder(file)
       close(file)
@@ -21,7 +22,11 @@ final class DirectoryLock: Sendable {
     }
     let text = Array("\(getpid())\n".utf8)
     // The number is for people only, so a full disk does not matter here.
-    if ftruncate(file, 0) == 0 { _ = pwrite(file, text, text.count, 0) }
+    // With a second name it may be any file.
+    var status = stat()
+    if fstat(file, &status) == 0, status.st_nlink == 1, ftruncate(file, 0) == 0 {
+      _ = pwrite(file, text, text.count, 0)
+    }
     self.file = Mutex(file)
   }
 
@@ -29,7 +34,7 @@ final class DirectoryLock: Sendable {
     release()
   }
 
-  func release() {
+  package func release() {
     file.withLock { file in
       // Explicitly: a child process between its fork and its exec still holds the file open.
       if file >= 0 {

@@ -45,7 +45,7 @@ extension ChangesetStore {
   }
 
   /// Puts a backup in the place of a directory's store. No daemon may have the directory open. Rows of
-  /// another directory's backup come out of `loadAll` as unverified.
+  /// another directory's backup come out of `loadAll` as unverified. The new files belong to the directory's owner.
   public static func restore(
     from backup: String, to directory: String, wallMilliseconds: UInt64
   ) throws(StorageError) {
@@ -60,25 +60,65 @@ extension ChangesetStore {
     }
     let fresh = "\(path).restored"
     do {
-      let epoch = previousBootEpoch(path)
-      var readOnly = Configuration()
-      readOnly.readonly = true
-      let source = try DatabaseQueue(path: backup, configuration: readOnly)
-      try source.inDatabase { try StoreSchema.check($0, path: backup) }
-      try checkIntegrity(source, path: backup)
-      let target = try StoreSchema.make(fresh)
-      try source.backup(to: target)
-      try target.inDatabase { database in
-        let known = try StoreMeta.integer(StoreMeta.bootEpoch, database) ?? 0
-        try StoreMeta.set(StoreMeta.bootEpoch, integer: max(known, epoch), database)
-        try StoreMeta.set(StoreMeta.restored, integer: max(wallMilliseconds, 1), database)
+      if let owner = DirectoryOwner(directory) {
+        try makeStore(for: owner, from: backup, wallMilliseconds: wallMilliseconds)
+      } else {
+        try makeStore(beside: path, from: backup, wallMilliseconds: wallMilliseconds)
       }
-      try target.close()
-      try source.close()
       try StoreReplacement.replace(path, with: fresh)
+      DataFiles.handOver(directory, to: DataFiles.otherUser(of: directory))
     } catch {
       unlink(fresh)
       throw StoreSchema.storageError(error, path: backup)
+    }
+  }
+
+  /// Makes `PATH.restored`, which is to replace the store at `path`.
+  private static func makeStore(
+    beside path: String, from backup: String, wallMilliseconds: UInt64
+  ) throws {
+    let epoch = previousBootEpoch(path)
+    var readOnly = Configuration()
+    readOnly.readonly = true
+    let source = try DatabaseQueue(path: backup, configuration: readOnly)
+    try source.inDatabase { try StoreSchema.check($0, path: backup) }
+    try checkIntegrity(source, path: backup)
+    let target = try StoreSchema.make("\(path).restored")
+    try source.backup(to: target)
+    try target.inDatabase { database in
+      let known = try StoreMeta.integer(StoreMeta.bootEpoch, database) ?? 0
+      try StoreMeta.set(StoreMeta.bootEpoch, integer: max(known, epoch), database)
+      try StoreMeta.set(StoreMeta.restored, integer: max(wallMilliseconds, 1), database)
+    }
+    try target.close()
+    try source.close()
+  }
+
+  /// The same in another user's directory. SQLite follows links, so it works on copies in a folder of root.
+  private static func makeStore(
+    for owner: DirectoryOwner, from backup: String, wallMilliseconds: UInt64
+  ) throws {
+    let parent = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
+    var template = Array("\(parent)/starling-restore-XXXXXX".utf8CString)
+    let made = template.withUnsafeMutableBufferPointer { buffer in
+      buffer.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
+    }
+    guard let folder = made else {
+      throw StorageError.unusable(
+        path: parent, reason: "\(SystemError.last.reason); name another folder in TMPDIR")
+    }
+    defer {
+      for name in (try? Files.names(in: folder)) ?? [] { unlink("\(folder)/\(name)") }
+      rmdir(folder)
+    }
+    let name = StoreSchema.fileName
+    // Only for its boot epoch: a store that cannot be read is the usual reason for a restore.
+    for file in [name, "\(name)-wal"] { try? owner.copy(file, to: "\(folder)/\(file)") }
+    try makeStore(beside: "\(folder)/\(name)", from: backup, wallMilliseconds: wallMilliseconds)
+    do throws(SystemError) {
+      try owner.receive("\(folder)/\(name).restored", as: "\(name).restored")
+    } catch {
+      throw error.isDiskFull ? StorageError.diskFull : StorageError.failed(error.description)
     }
   }
 
