@@ -1,11 +1,12 @@
 public import Base
 public import Host
+public import Logging
 public import NIOCore
 internal import NIOPosix
 internal import Naming
 internal import PeerIO
 internal import Slices
-internal import Sockets
+public import Sockets
 internal import Synchronization
 
 /// The authoritative server of slice names: UDP and TCP on each address, all on one event loop.
@@ -19,6 +20,7 @@ public final class DNSServer: Sendable {
   private let clients: ClientConnections
   private let queryTimeout: TimeAmount
   private let setting: String
+  private let logger: Logger?
   private let state: NIOLoopBoundBox<State>
   public let counters = DNSCounters()
 
@@ -30,6 +32,10 @@ public final class DNSServer: Sendable {
   }
 
   private let wildcards = Mutex<[IPEndpoint]>([])
+  /// Addresses that the host did not have at the start, with the last reason why they are not bound.
+  private let missing = Mutex<[IPEndpoint: NetworkError]>([:])
+  private let retrying = Mutex<Task<Void, Never>?>(nil)
+  private static let retryInterval = Duration.seconds(1)
 
   /// Creates a server that does not listen yet.
   ///
@@ -38,8 +44,9 @@ public final class DNSServer: Sendable {
   ///   - queryTimeout: for each query over TCP.
   public init(
     on loop: any EventLoop, registry: MetricsRegistry, setting: String,
-    queryTimeout: TimeAmount = .seconds(10)
+    queryTimeout: TimeAmount = .seconds(10), logger: Logger? = nil
   ) {
+    self.logger = logger
     self.loop = loop
     self.setting = setting
     self.queryTimeout = queryTimeout
@@ -48,7 +55,8 @@ public final class DNSServer: Sendable {
     state = NIOLoopBoundBox.makeBoxSendingValue(State(), eventLoop: loop)
   }
 
-  /// Binds both transports on each address. Throws with the address that could not be had.
+  /// Binds both transports on each address. An address that the host does not have yet, such as that of a bridge
+  /// during a boot, is bound when it comes. Throws with the address that could not be had for another reason.
   ///
   /// - Parameter zones: of slice names. Before `serve` no name in them is known, and none is denied.
   public func start(_ addresses: [IPEndpoint], zones: [String] = []) async throws {
@@ -58,20 +66,64 @@ public final class DNSServer: Sendable {
       do {
         if endpoint.address.value == 0 {
           wildcards.withLock { $0.append(endpoint) }
+          try await bindStreams(endpoint.socketAddress())
         } else {
-          try await bindDatagrams(endpoint)
+          try await bindBoth(endpoint)
         }
-        try await bindStreams(endpoint.socketAddress())
       } catch {
-        throw DNSServerError(setting: setting, address: endpoint, reason: "\(error)")
+        let cause = NetworkError(error, at: "tcp \(endpoint)")
+        guard case .addressNotAvailable = cause else {
+          throw DNSServerError(setting: setting, address: endpoint, cause: cause)
+        }
+        postpone(endpoint, because: cause)
       }
     }
+    // One task for all: the code that Swift 6.3.1 made of a task that captures an endpoint crashed.
+    let task = Task { await bindMissing() }
+    retrying.withLock { $0 = task }
     await followAddresses()
     guard let wildcard = wildcards.withLock({ $0.first }) else { return }
     let bound = state
     if try await loop.submit({ bound.value.each.isEmpty }).get() {
       throw DNSServerError(
-        setting: setting, address: wildcard, reason: "its port is in use at every address")
+        setting: setting, address: wildcard, cause: .portInUse("udp \(wildcard)"))
+    }
+  }
+
+  /// Notes why an address is not bound yet, and logs each new reason.
+  private func postpone(_ endpoint: IPEndpoint, because cause: NetworkError) {
+    guard missing.withLock({ $0.updateValue(cause, forKey: endpoint) }) != cause else { return }
+    logger?.warning(
+      "no DNS at this address yet; trying again every second",
+      metadata: ["address": "\(endpoint)", "option": "\(setting)", "error": "\(cause)"])
+  }
+
+  /// Tries until it has all addresses, or the task is cancelled.
+  private func bindMissing() async {
+    while !missing.withLock({ $0.isEmpty }) {
+      guard (try? await Task.sleep(for: Self.retryInterval)) != nil else { return }
+      for endpoint in missing.withLock({ Array($0.keys) }) {
+        do {
+          try await bindBoth(endpoint)
+          missing.withLock { $0[endpoint] = nil }
+          logger?.notice("serving DNS", metadata: ["address": "\(endpoint)"])
+        } catch {
+          postpone(endpoint, because: NetworkError(error, at: "tcp \(endpoint)"))
+        }
+      }
+    }
+  }
+
+  /// Binds both transports or neither.
+  private func bindBoth(_ endpoint: IPEndpoint) async throws {
+    let datagrams = try await bindDatagrams(endpoint)
+    do {
+      try await bindStreams(endpoint.socketAddress())
+    } catch {
+      let bound = state
+      try await loop.submit { bound.value.channels.removeAll { $0 === datagrams } }.get()
+      try? await datagrams.close()
+      throw error
     }
   }
 
@@ -94,7 +146,8 @@ public final class DNSServer: Sendable {
     }
   }
 
-  private func bindDatagrams(_ address: IPEndpoint) async throws {
+  @discardableResult
+  private func bindDatagrams(_ address: IPEndpoint) async throws -> any Channel {
     let bound = state
     let counters = counters
     let channel = try await DatagramBootstrap.bind(
@@ -108,6 +161,7 @@ public final class DNSServer: Sendable {
       try channel.pipeline.syncOperations.addHandlers(handlers)
     }
     try await loop.submit { bound.value.channels.append(channel) }.get()
+    return channel
   }
 
   private func bindStreams(_ address: SocketAddress) async throws {
@@ -136,6 +190,10 @@ public final class DNSServer: Sendable {
   }
 
   public func stop() async {
+    if let task = retrying.withLock({ $0 }) {
+      task.cancel()
+      await task.value
+    }
     let bound = state
     let channels = try? await loop.submit {
       defer { bound.value.channels = [] }
@@ -148,9 +206,9 @@ public final class DNSServer: Sendable {
 public struct DNSServerError: Error, CustomStringConvertible {
   public var setting: String
   public var address: IPEndpoint
-  public var reason: String
+  public var cause: NetworkError
 
   public var description: String {
-    "cannot serve DNS on \(address): \(reason); choose another address in \(setting)"
+    "cannot serve DNS on \(address): \(cause); choose another address in \(setting)"
   }
 }

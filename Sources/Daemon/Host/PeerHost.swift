@@ -89,9 +89,9 @@ public final class PeerHost: Service, Sendable {
       }
       // Not admitted yet. A token that was configured since replaces the stored one.
       let token = (try? configuredToken()) ?? String(decoding: pending, as: UTF8.self)
-      _ = try await join(token: token)
+      _ = try await takePart(token: token)
     } else if let token = try configuredToken() {
-      _ = try await join(token: token)
+      _ = try await takePart(token: token)
     } else {
       setPhase(
         .unjoined,
@@ -120,6 +120,20 @@ public final class PeerHost: Service, Sendable {
   }
 
   public func join(token text: String) async throws -> APIJoinAnswer {
+    do {
+      return try await takePart(token: text)
+    } catch let error as DNSServerError {
+      throw Self.problem(starting: error)
+    }
+  }
+
+  private static func problem(starting error: any Error) -> APIProblem {
+    .conflict(
+      "This peer cannot start with its configuration: \(error)",
+      fix: "Correct the configuration and start starlingd again.")
+  }
+
+  private func takePart(token text: String) async throws -> APIJoinAnswer {
     try await lock.run {
       if let engine = self.engine, try await !engine.read({ $0.isJoining }) {
         throw APIProblem.conflict(
@@ -160,6 +174,7 @@ public final class PeerHost: Service, Sendable {
   ///
   /// - Parameter token: of a peer that may not be admitted yet.
   private func boot(_ identity: PeerIdentity, with token: JoinToken? = nil) async throws {
+    defer { store.handOverFiles() }
     let now = SystemClock.now
     let loaded = try loadState(of: identity, now: now)
     let isAdmitted = loaded.state.admittedPeers[identity.key.publicKey] == identity.cluster
@@ -188,10 +203,11 @@ public final class PeerHost: Service, Sendable {
     } catch {
       // Its ports are free again for the next attempt.
       await close()
-      let reason = "This peer cannot start with its configuration: \(error)"
-      setPhase(.unjoined, reason)
-      throw APIProblem.conflict(
-        reason, fix: "Correct the configuration and start starlingd again.")
+      let problem = Self.problem(starting: error)
+      setPhase(.unjoined, problem.detail)
+      // The exit status has to tell a port in use, which a restart may mend, from a wrong configuration.
+      if error is DNSServerError { throw error }
+      throw problem
     }
     startDiagnosis(&joined)
     self.joined.withLock { $0 = joined }

@@ -110,7 +110,7 @@ final class KubernetesPlatform: Platform {
       kubeconfig: options.kubeconfig ?? "", context: options.context ?? "",
       environment: ProcessInfo.processInfo.environment)
     transport = APITransport(access)
-    dns = DNSServer(on: loop, registry: registry, setting: "kubernetes.dns.listen")
+    dns = DNSServer(on: loop, registry: registry, setting: "kubernetes.dns.listen", logger: logger)
   }
 
   func start() async throws {

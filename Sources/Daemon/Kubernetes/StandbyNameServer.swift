@@ -29,7 +29,7 @@ package enum StandbyNameServer {
     await watch.start(KubernetesPlatform.configurations([.endpointSlices] + versions))
     let dns = DNSServer(
       on: MultiThreadedEventLoopGroup.singleton.next(), registry: MetricsRegistry(),
-      setting: "--port")
+      setting: "--port", logger: logger)
     var isListening = false
     for await _ in changes {
       guard let objects = await watch.objects, let imports = versions.first(where: objects.isServed)

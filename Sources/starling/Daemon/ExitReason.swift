@@ -4,7 +4,7 @@ import ArgumentParser
 enum ExitReason: Int32, CaseIterable {
   /// 64: a flag that does not exist (from the argument parser).
   case usage = 64
-  /// 69: an address is taken, a store is in use: another process is in the way.
+  /// 69: an address is taken or not there yet, a store is in use: a later start may work.
   case unavailable = 69
   /// 70: a mistake of the daemon's own.
   case software = 70
@@ -21,8 +21,8 @@ enum ExitReason: Int32, CaseIterable {
     Options come from flags, then the environment (STARLING_DATA_DIR for dataDir), then the file, \
     then the defaults; lists are separated by commas outside the file.
 
-    Exit codes: 0 stopped on request, 64 unknown flag, 69 a resource is in use (such as an address \
-    or the store), 70 internal error, 73 the data directory cannot be used, 77 permission denied, \
+    Exit codes: 0 stopped on request, 64 unknown flag, 69 a resource is in use or missing \
+    (such as an address or the store), 70 internal error, 73 the data directory cannot be used, 77 permission denied, \
     78 the configuration is invalid.
     """
 }

@@ -6,6 +6,7 @@ import Foundation
 import Host
 import Identity
 import Logging
+import POSIX
 import PeerIO
 import Sockets
 
@@ -24,6 +25,9 @@ struct Starlingd: AsyncParsableCommand {
   @Flag(help: "Check the configuration, print all values with their sources, and exit.")
   var checkConfig = false
 
+  @Flag(help: "Take back what a stopped peer has changed on this host, and exit.")
+  var remove = false
+
   @OptionGroup(title: "Configuration") var options: DaemonOptions
 
   mutating func run() async throws {
@@ -36,6 +40,7 @@ struct Starlingd: AsyncParsableCommand {
       "starlingd", level: configuration.logLevel, format: configuration.logFormat)
     for warning in warnings { logger.warning("\(warning)") }
     do {
+      if remove { return try await HostRemoval.run(configuration) }
       try await Daemon(configuration: configuration, logger: logger).run()
     } catch {
       throw Self.failed(error)
@@ -68,6 +73,13 @@ struct Starlingd: AsyncParsableCommand {
       complain("listen: \(error)")
       if case .notPermitted = error { return ExitReason.permission.code }
       return ExitReason.unavailable.code
+    case let error as DNSServerError:
+      complain(error.description)
+      switch error.cause {
+      case .portInUse: return ExitReason.unavailable.code
+      case .notPermitted: return ExitReason.permission.code
+      default: return ExitReason.configuration.code
+      }
     case let error as StorageError:
       complain(error.description)
       switch error {
@@ -80,6 +92,12 @@ struct Starlingd: AsyncParsableCommand {
     case let problem as APIProblem:
       complain(problem.detail + (problem.fix.isEmpty ? "" : " \(problem.fix)"))
       return ExitReason.configuration.code
+    case let error as SystemError where [EPERM, EACCES].contains(error.code):
+      complain(error.description)
+      return ExitReason.permission.code
+    case let error as CommandError where error.reason.contains(SystemError(code: EPERM).reason):
+      complain(error.description)
+      return ExitReason.permission.code
     case let error as DataDirectoryError:
       complain(error.description)
       return (error.isPermission ? ExitReason.permission : ExitReason.cannotCreate).code
