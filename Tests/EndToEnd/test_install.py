@@ -1,7 +1,9 @@
 """Starling's life in two real clusters, from `starling install` to `starling uninstall`. The tests run in this order.
 
-The lab's clusters differ in all that the installer detects: CNI, DNS layout, storage and load balancer."""
+The lab's clusters differ in all that the installer detects: CNI, DNS layout, storage and load balancer.
+One has a CNI list of version 0.3.0, as on AKS, and the other a read-only /opt/cni/bin."""
 
+import functools
 import json
 import os
 import re
@@ -10,15 +12,16 @@ import subprocess
 import pytest
 import yaml
 
-from lab import clusters, installed
+from lab import clusters, footprint, installed
 from lab.clusters import eventually
 from lab.installed import HOME, NAMESPACE, kubectl, starling
 from lab.kube import programs, rights
-from lab.kube.traits import COREFILE, IMPORTING_DNS, Cni, Storage, Traits, ptp
+from lab.kube.traits import COREFILE, IMPORTING_DNS, Cni, Storage, Traits, bridge, ptp
 
 pytestmark = pytest.mark.clusters(
-    Traits("eu", nodes=2, storage=Storage(nodes=[1])),
-    Traits("us", cni=Cni(ptp), dns=IMPORTING_DNS, storage=Storage(is_shared=True, reclaim="Retain"), balancer=None))
+    Traits("eu", nodes=2, cni=Cni(functools.partial(bridge, version="0.3.0")), storage=Storage(nodes=[1])),
+    Traits("us", cni=Cni(ptp, is_read_only=True), dns=IMPORTING_DNS,
+           storage=Storage(is_shared=True, reclaim="Retain"), balancer=None))
 
 RBAC = programs.ROOT / "deploy" / "kubernetes" / "rbac.yaml"
 UNUSED_HERE = [
@@ -32,6 +35,11 @@ KINDS = ("namespaces,crds,clusterroles,clusterrolebindings,roles,rolebindings,co
 # The types of other projects that a peer fills if a cluster has them.
 OPTIONAL_TYPES = [("about.k8s.io", "ClusterProperty", "clusterproperties", "Cluster"),
                   ("multicluster.x-k8s.io", "ClusterProfile", "clusterprofiles", "Namespaced")]
+HAS_LAB = not installed.contexts()
+CNI_FOLDERS = ("/etc/cni/net.d", "/opt/cni/bin")
+AGENT_FOLDERS = ("/var/lib/starling", "/run/starling")
+# What Kubernetes itself changes on a node, and the addresses that change when it boots.
+OF_KUBERNETES = re.compile(r"\bveth|\bcni0\b|^table ip6? kube-proxy$|fe80::.* dev eth0")
 GET = ("import socket, sys; s = socket.create_connection((sys.argv[1].encode(), 80), 2); "
        "s.sendall(b'GET / HTTP/1.0\\r\\n\\r\\n'); print(s.makefile().read())")
 
@@ -74,10 +82,27 @@ def traces(context):
             if "starling" in json.dumps(one).replace(NAMESPACE, "") or one["metadata"]["name"] == "coredns"}
 
 
-def node_traces(node):
-    shown = node.run("sh", "-c", "ip -o link; ip rule; ip route show table all; nft list tables; ip netns; "
-                                 "grep -r . /etc/cni/net.d; find /opt/cni/bin /var/lib/starling -type f; true")
-    return [line for line in shown.splitlines() if re.search(r"starling|\bsl[a-z]?-|vxlan", line)]
+def node_footprint(node):
+    found = footprint.take(lambda command: node.run("sh", "-c", command), CNI_FOLDERS + AGENT_FOLDERS)
+    found |= {f"/run/netns/{name}": "" for name in node.run("ip", "netns").split() if name.startswith("starling")}
+    return {name: content for name, content in found.items() if not OF_KUBERNETES.search(name)}
+
+
+def node_changes(node, before):
+    """What differs from the node without Starling. All of it has to be in docs/footprint.md."""
+    now = node_footprint(node)
+    assert footprint.unlisted(before[node], now, "On a node") == set()
+    return footprint.changed(before[node], now)
+
+
+def cni_changes(node, before):
+    return {name for name in node_changes(node, before) if name.startswith(CNI_FOLDERS)}
+
+
+@pytest.fixture(scope="module")
+def bare_nodes(request, bare):
+    found = request.getfixturevalue("lab").clusters.values() if HAS_LAB else []
+    return {node: node_footprint(node) for cluster in found for node in cluster.nodes}
 
 
 @pytest.fixture(scope="module")
@@ -94,7 +119,7 @@ def before(bare):
 
 
 @pytest.fixture(scope="module")
-def pair(before, with_starling):
+def pair(before, bare_nodes, with_starling):
     installed.deploy(with_starling)
     return with_starling
 
@@ -120,6 +145,54 @@ def test_the_installer_adapted_to_each_cluster(lab, pair):
     assert options[0]["STARLING_ADVERTISE"] == f"{balanced}:7946"
     assert options[1]["STARLING_ADVERTISE"].startswith(f"{us.nodes[0].address}:3")
     assert "cni0" in eu.nodes[0].run("ip", "link") and "cni0" not in us.nodes[0].run("ip", "link")
+
+
+def test_overlay_service_changes_what_the_manual_lists_and_no_cni_file(lab, pair, bare_nodes):
+    for node in bare_nodes:
+        assert {"link starling0", "table inet starling-node", "/run/netns/starling"} <= node_changes(node, bare_nodes)
+        assert cni_changes(node, bare_nodes) == set()
+
+
+def test_overlay_pod_is_served_where_the_plugin_can_run(lab, pair, bare_nodes):
+    eu, us = lab.clusters.values()
+    for cluster in (eu, us):
+        cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "linked"}})
+    plain = json.loads(output("get", "slice", "default", "-o", "json"))
+    output("apply", "-f", "-", "--yes", text=json.dumps({
+        "apiVersion": plain["apiVersion"], "kind": "Slice", "metadata": {"name": "linked"},
+        "spec": {"cidr": "172.27.0.0/16", "overlay": "pod",
+                 "members": [{"cluster": name, "namespaces": ["linked"]} for name in lab.clusters]}}))
+    for cluster in (eu, us):
+        cluster.kubectl("label", "--overwrite", "namespace", "linked", "starling.dev/slice=linked")
+    for node in eu.nodes:
+        eventually(lambda node=node: "linked" in node.run("cat", "/var/lib/starling/cni/namespaces.json"),
+                   90, "the plugin knows the namespace", 0.5)
+        assert cni_changes(node, bare_nodes) == {"/opt/cni/bin/starling-cni", "/etc/cni/net.d/10-bridge.conflist"}
+
+    def start(cluster, namespace, node):
+        """Returns the Pod's links."""
+        cluster.kubectl("-n", namespace, "run", node.name, "--image", os.environ["STARLING_TEST_IMAGE"], "--overrides",
+                        json.dumps({"spec": {"nodeName": node.name, "terminationGracePeriodSeconds": 1}}))
+        cluster.kubectl("-n", namespace, "wait", f"pod/{node.name}", "--for=condition=Ready", "--timeout=90s")
+        return cluster.kubectl("-n", namespace, "exec", node.name, "--", "ip", "-o", "-4", "address")
+    first, second = (re.search(r"slice0 +inet ([\d.]+)", start(eu, "linked", node))[1] for node in eu.nodes)
+    ping = ["-n", "linked", "exec", eu.nodes[0].name, "--", "ping", "-c1", "-W1", "-I", first, second]
+    eventually(lambda: eu.kubectl(*ping), 60, "one Pod reaches the other", 0.5)
+    assert "slice0" not in start(eu, "default", eu.nodes[0]) + start(us, "linked", us.nodes[0])
+
+    doctor = [clusters.binaries() / "starling", "doctor", "--context", "us"]
+    eventually(lambda: "Read-only file system" in " ".join(
+        subprocess.run(doctor, capture_output=True, text=True).stdout.split()), 90, "doctor names the cause", 1)
+    assert cni_changes(us.nodes[0], bare_nodes) == set()
+    assert answer("us", installed.name(0)).startswith("web-")
+
+    output("delete", "slice", "linked", "--yes", "--force")
+    eventually(lambda: not any(cni_changes(node, bare_nodes) for node in eu.nodes), 90, "the plugin is gone", 2)
+    # These Pods were created with the plugin.
+    eu.kubectl("delete", "pod", eu.nodes[0].name, "--timeout=60s")
+    for cluster in (eu, us):
+        cluster.kubectl("-n", "linked", "delete", "pods", "--all", "--timeout=60s")
+        cluster.kubectl("delete", "namespace", "linked", "--wait=false")
 
 
 def test_the_peer_restores_its_part_of_the_corefile(lab, pair):
@@ -237,21 +310,21 @@ def test_a_viewer_sees_slices_and_changes_none(lab, pair):
         eu.kubectl("--as=viewer", "delete", "slice", "default")
 
 
-def test_the_nodes_show_traces_of_starling(lab, pair):
-    """Else the last test would prove nothing."""
+def test_without_a_slice_only_the_agents_files_stay_on_a_node(lab, pair, bare_nodes):
+    output("slice", "leave", "default", "eu", "--yes")
     for node in lab.clusters["eu"].nodes:
-        found = "\n".join(node_traces(node))
-        assert "starling-cni" in found and "table " in found and " dev " in found, found
+        eventually(lambda node=node: all(name.startswith(AGENT_FOLDERS) for name in node_changes(node, bare_nodes)),
+                   90, f"{node.name} is as before", 1)
 
 
 def test_uninstall_leaves_nothing_in_the_clusters(pair, before):
     for context in reversed(pair):
         assert traces(context) != before[context]
+        kubectl(context, "delete", "serviceexports", "--all", "-A")
         assert starling("uninstall", "--context", context, "--yes") == 0
         assert traces(context) == before[context]
 
 
-def test_uninstall_leaves_nothing_on_the_nodes(lab, pair):
-    for cluster in lab.clusters.values():
-        for node in cluster.nodes:
-            assert node_traces(node) == []
+def test_uninstall_leaves_nothing_on_the_nodes(lab, pair, bare_nodes):
+    for node in bare_nodes:
+        assert node_changes(node, bare_nodes) == set()

@@ -63,6 +63,8 @@ def add_control_plane(node: Node, traits: Traits, credentials: Credentials) -> N
 def add_pod_network(node: Node, traits: Traits, others: list[Node]) -> None:
     """Nodes route each other's Pods. What leaves the Pod network gets the node's address."""
     shutil.copytree(programs.debian() / "cni", node.file(traits.cni.plugins), ignore=shutil.ignore_patterns("dhcp"))
+    if traits.cni.is_read_only:
+        node.mount(node.file(traits.cni.plugins), traits.cni.plugins)
     for name, content in traits.cni.files(pod_range(traits, node)).items():
         node.write(f"{traits.cni.configuration}/{name}", content)
     node.set_routes([f"{pod_range(traits, other)} via {other.address}" for other in others])

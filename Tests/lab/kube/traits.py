@@ -11,10 +11,10 @@ def _addresses(subnet: str) -> JSON:
     return {"type": "host-local", "ranges": [[{"subnet": subnet}]], "routes": [{"dst": "0.0.0.0/0"}]}
 
 
-def bridge(subnet: str) -> dict[str, JSON]:
+def bridge(subnet: str, version: str = "1.0.0") -> dict[str, JSON]:
     """The Pods of a node share a bridge."""
     plugin = {"type": "bridge", "bridge": "cni0", "isGateway": True, "hairpinMode": True, "ipam": _addresses(subnet)}
-    return {"10-bridge.conflist": {"cniVersion": "1.0.0", "name": "pods", "plugins": [plugin]}}
+    return {"10-bridge.conflist": {"cniVersion": version, "name": "pods", "plugins": [plugin]}}
 
 
 def ptp(subnet: str) -> dict[str, JSON]:
@@ -29,6 +29,8 @@ class Cni:
     """Gives the configuration files, by name, for a node's Pod range."""
     configuration: str = "/etc/cni/net.d"
     plugins: str = "/opt/cni/bin"
+    is_read_only: bool = False
+    """Of the plugins' folder."""
 
 
 COREFILE = """\
