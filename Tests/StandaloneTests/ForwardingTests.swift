@@ -45,7 +45,8 @@ private final class Kernel {
 }
 
 struct ForwardingTests {
-  let (four, six) = (Forwarding.Switch(.v4, link: 3), Forwarding.Switch(.v6, link: 3))
+  let four = Forwarding.Switch(.v4, link: 3)
+  let six = Forwarding.Switch(.v6, link: 3)
 
   @Test func onlyTheDeviceAndFamilyOfGuestsForward() {
     let kernel = Kernel()
