@@ -370,7 +370,7 @@ package final class PeerEngine: Sendable {
     bound.value.queries.budgets = bound.value.queries.budgets.filter { next[$0.key] != nil }
     bound.value.sessions.setPeers(
       next.sorted { $0.key < $1.key }.map { ($0.key, $0.value.key) },
-      now: SystemClock.now.instant)
+      clusters: next.mapValues(\.cluster), now: SystemClock.now.instant)
     transports.withLock { $0 }?.streams.trustChanged()
     peerChanges.continuation.yield()
     guard wasMember != (next[nodeID] != nil) else { return }

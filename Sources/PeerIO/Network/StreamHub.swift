@@ -24,6 +24,8 @@ final class StreamHub: @unchecked Sendable {
   var places: ConnectionTable
   var links: [NodeID: StreamLink] = [:]
   var queuedBytes = 0
+  /// By cluster.
+  var budgets: [String: AddressBudget<StreamWay>] = [:]
   private var sources: SourceLimiter
   private var nextID: StreamID = 1
   private var isSweeping = false
@@ -55,6 +57,8 @@ final class StreamHub: @unchecked Sendable {
     sources = SourceLimiter(secret: Sodium.randomSeed(), limits.accepts)
   }
 
+  var now: Instant { Instant(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds)) }
+
   // MARK: Coming up
 
   /// An inbound socket. Throws if it is refused, which closes it.
@@ -63,7 +67,7 @@ final class StreamHub: @unchecked Sendable {
     guard !isShutDown, let remote = channel.remoteAddress.flatMap({ IPEndpoint($0) }) else {
       throw ChannelError.ioOnClosedChannel
     }
-    let now = Instant(nanoseconds: Int64(clamping: NIODeadline.now().uptimeNanoseconds))
+    let now = self.now
     guard sources.allows(remote.address, now: now) else {
       onEvent(.refused(.tooOften, source: remote))
       throw RefusedConnection(refusal: .tooOften)
@@ -239,6 +243,7 @@ final class StreamHub: @unchecked Sendable {
     where link.connections.isEmpty && !link.isDialing && link.retryAt < since {
       links[node] = nil
     }
+    budgets = budgets.filter { !$0.value.isIdle(now: now) }
     if !connections.isEmpty || !links.isEmpty { sweepLater() }
   }
 

@@ -120,10 +120,16 @@ extension StreamHub {
     let attempt = { @Sendable (isProxied: Bool) -> EventLoopFuture<Void> in
       self.first(places) { address in
         guard !isProxied else {
-          return self.connectByProxy(to: address, expected: expected, joining: joining)
+          return self.withinBudget(.proxied(address), of: cluster) {
+            self.connectByProxy(to: address, expected: expected, joining: joining)
+          }
         }
         return self.resolve(address, of: cluster).flatMap { endpoints in
-          self.first(endpoints[...]) { self.connect($0, expected: expected, joining: joining) }
+          self.first(endpoints[...]) { endpoint in
+            self.withinBudget(.direct(endpoint), of: cluster) {
+              self.connect(endpoint, expected: expected, joining: joining)
+            }
+          }
         }
       }.map { if let expected { self.links[expected]?.isProxied = isProxied } }
     }
@@ -271,6 +277,7 @@ extension StreamHub {
     if let node = connection.node {
       links[node]?.connections.removeAll { $0 == connection.id }
     }
+    if wasOpen { noteAnswer(on: connection) }
     connection.opened.fail(
       NetworkError.failed("\(connection.remote)", Self.sentence(closure)))
     if case .refused(let refusal) = closure {

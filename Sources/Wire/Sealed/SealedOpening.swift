@@ -5,7 +5,9 @@ public import Base
 extension SealedSessions {
   /// Opens a datagram; answers of the handshake, and messages that waited for it, go to `out`.
   ///
-  /// A datagram that is not from an admitted peer costs a length check and a look into a table.
+  /// A datagram that is not from an admitted peer costs a length check and a look into a table. So does one from a source
+  /// with too many failures, unless the peer is expected to send just that: an address can be forged or shared, and only the
+  /// seal tells the peer's datagrams from the others.
   public mutating func open(
     _ datagram: [UInt8], from source: IPEndpoint, now: Instant, into out: inout [OutgoingDatagram]
   ) -> OpenedDatagram {
@@ -13,9 +15,13 @@ extension SealedSessions {
     do { header = try SealedHeader(reading: datagram) } catch { return count(error) }
     let candidates = candidates(header.sender)
     guard !candidates.isEmpty else { return count(.unknownSender) }
-    guard sources.allows(source.address, now: now) else { return count(.sourceLimited) }
+    let isLimited = !sources.allows(source.address, now: now)
+    var reason = SealedDrop.sourceLimited
 
     for index in candidates {
+      guard !isLimited || peers[index].expects(header, bytes: datagram.count, from: source.address)
+      else { continue }
+      reason = .notAuthentic
       let outcome: Outcome? =
         switch header.kind {
         case .message, .confirmation: openMessage(datagram, header, by: index)
@@ -31,7 +37,7 @@ extension SealedSessions {
     if header.kind != .hello {
       for index in candidates { heal(index, at: source, now: now, into: &out) }
     }
-    return count(.notAuthentic)
+    return count(reason)
   }
 
   /// What an authentic datagram came to; `nil` stands for one that is not.
@@ -105,9 +111,7 @@ extension SealedSessions {
     guard let key = helloKey(of: index, epoch: header.epoch),
       let content = open(datagram, header, key: key)
     else { return nil }
-    guard peers[index].answers.take(of: SealedLimits.handshakes, now: now) else {
-      return .dropped(.handshakeLimited)
-    }
+    guard peers[index].mayAnswer(header, now: now) else { return .dropped(.handshakeLimited) }
     guard content.count == SealedFormat.challengeBytes else { return .dropped(.malformed) }
     var writer = ByteWriter()
     writer.raw(content)
@@ -162,6 +166,7 @@ extension SealedSessions {
     _ index: Int, at source: IPEndpoint, now: Instant, into out: inout [OutgoingDatagram]
   ) {
     guard peers[index].healing.take(of: SealedLimits.handshakes, now: now) else { return }
+    peers[index].healedAt = source.address
     sayHello(to: index, at: [source], into: &out)
   }
 

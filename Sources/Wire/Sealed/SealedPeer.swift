@@ -37,11 +37,19 @@ struct SealedPeer: Sendable {
   var queue: [Queued] = []
   var nextHello: Instant = .zero
   var helloDelay: Duration = SealedLimits.firstHelloDelay
-  var answers = TokenBucket()
+  /// Whose `AddressBudget` its addresses use.
+  var cluster: String
+  /// The newest authentic hello of each of its last epochs, oldest first.
+  private var hellos: [(epoch: UInt64, counter: UInt64)] = []
+  private var answers = TokenBucket()
+  private var repeatedAnswers = TokenBucket()
   var healing = TokenBucket()
+  /// Where the last hello went that a datagram which did not open has caused.
+  var healedAt: IPAddress?
 
-  init(id: NodeID, key: PublicKey, now: Instant, using rng: inout SeededGenerator) {
+  init(id: NodeID, key: PublicKey, cluster: String, using rng: inout SeededGenerator) {
     self.id = id
+    self.cluster = cluster
     self.key = key
     ownEpoch = rng.next() | 1
     challenge = rng.next()
@@ -51,6 +59,34 @@ struct SealedPeer: Sendable {
     // 2^64 datagrams take longer than any process lives.
     defer { counter &+= 1 }
     return counter
+  }
+
+  /// Whether a datagram looks like one that this peer may send now. To check it takes one pass of the cipher, and outside of
+  /// the session also one key derivation.
+  func expects(_ header: SealedHeader, bytes: Int, from address: IPAddress) -> Bool {
+    let content = bytes - SealedFormat.headerBytes - SealedFormat.tagBytes
+    switch header.kind {
+    case .message:
+      return header.epoch == session?.epoch
+    case .confirmation:
+      return header.epoch == session?.epoch || hellos.contains { $0.epoch == header.epoch }
+    case .hello:
+      return content == SealedFormat.challengeBytes && path.includes(address)
+    case .helloAnswer:
+      return content == 2 * SealedFormat.challengeBytes
+        && (path.includes(address) || address == healedAt)
+    }
+  }
+
+  /// Whether an authentic hello is answered. Copies have a rate of their own, so that they delay no new one.
+  mutating func mayAnswer(_ hello: SealedHeader, now: Instant) -> Bool {
+    if hellos.contains(where: { $0.epoch == hello.epoch && $0.counter >= hello.counter }) {
+      return repeatedAnswers.take(of: SealedLimits.handshakes, now: now)
+    }
+    hellos.removeAll { $0.epoch == hello.epoch }
+    if hellos.count == SealedLimits.rememberedEpochs { hellos.removeFirst() }
+    hellos.append((hello.epoch, hello.counter))
+    return answers.take(of: SealedLimits.handshakes, now: now)
   }
 
   /// `nil` if the peer's key allows no agreement.
@@ -74,6 +110,15 @@ struct SealedPath: Sendable {
 
   mutating func heard(from source: IPEndpoint, now: Instant) {
     (heardFrom, heardAt, sentAt) = (source, now, nil)
+  }
+
+  func includes(_ address: IPAddress) -> Bool {
+    heardFrom?.address == address || addresses.contains { $0.address == address }
+  }
+
+  /// Whether the peer was heard from there so lately that no budget applies.
+  func hasAnswered(_ place: IPEndpoint, now: Instant) -> Bool {
+    place == heardFrom && now - heardAt < AddressBudget<IPEndpoint>.trustTime
   }
 
   /// Where the next datagram goes.
@@ -108,8 +153,8 @@ public enum SealedLimits {
   static let firstHelloDelay: Duration = .milliseconds(200)
   static let lastHelloDelay: Duration = .seconds(2)
   static let handshakes = TokenBucket.Limit(4, burst: 8)
+  static let rememberedEpochs = 8
 
-  /// Datagrams of one source that did not open. Generous, since a source address can be forged too:
-  /// shutting out an honest neighbour takes a flood, while the flood costs about 2 ms of a core a second.
+  /// Datagrams of one source that did not open: about 2 ms of a core a second. Above it, see `SealedPeer.expects`.
   static let failures = TokenBucket.Limit(1_000, burst: 2_000)
 }

@@ -46,6 +46,8 @@ public struct SealedSessions: Sendable {
   var waiting: [NodeID] = []
   var queuedBytes = 0
   var sources: SourceLimiter
+  /// By cluster.
+  private var budgets: [String: AddressBudget<IPEndpoint>] = [:]
 
   /// Datagrams dropped, by reason.
   public private(set) var drops: [SealedDrop: UInt64] = [:]
@@ -62,7 +64,11 @@ public struct SealedSessions: Sendable {
 
   /// The peers that the signed state admits now. Sessions of those that stay are kept, all of those
   /// that go is forgotten at once.
-  public mutating func setPeers(_ admitted: [(id: NodeID, key: PublicKey)], now: Instant) {
+  ///
+  /// - Parameter clusters: of the peers. The peers of a cluster share one `AddressBudget`.
+  public mutating func setPeers(
+    _ admitted: [(id: NodeID, key: PublicKey)], clusters: [NodeID: String] = [:], now: Instant
+  ) {
     var next: [SealedPeer] = []
     next.reserveCapacity(admitted.count)
     var index: [NodeID: Int] = [:]
@@ -70,12 +76,14 @@ public struct SealedSessions: Sendable {
       index[id] = next.count
       if let known = byID[id], peers[known].key == key {
         next.append(peers[known])
+        if let cluster = clusters[id] { next[next.count - 1].cluster = cluster }
       } else {
-        next.append(SealedPeer(id: id, key: key, now: now, using: &rng))
+        next.append(SealedPeer(id: id, key: key, cluster: clusters[id] ?? id.hex, using: &rng))
       }
     }
     peers = next
     byID = index
+    budgets = budgets.filter { !$0.value.isIdle(now: now) }
     byPrefix = Dictionary(grouping: peers.indices, by: { peers[$0].id.words.0 })
     waiting.removeAll { id in index[id].map { next[$0].queue.isEmpty } ?? true }
     let kept = next.reduce(0) { $0 + $1.queue.reduce(0) { $0 + $1.message.count } }
@@ -89,8 +97,8 @@ public struct SealedSessions: Sendable {
 
   /// Seals a message, or says hello and keeps the message until the peer has proved its epoch.
   ///
-  /// - Parameter addresses: where the peer says that it is. Each gets the datagram until the peer has answered from one
-  ///   address; the peer drops copies.
+  /// - Parameter addresses: where the peer says that it is. Until the peer has answered from one address, each gets the
+  ///   datagram as far as the cluster's `AddressBudget` allows; the peer drops copies.
   /// - Returns: `false`, and nothing is sent, where the peer is not admitted, its key allows no
   ///   agreement, or the message is longer than `SealedFormat.maximumMessage`.
   @discardableResult
@@ -103,7 +111,7 @@ public struct SealedSessions: Sendable {
     else { return false }
     peers[index].path.addresses = addresses
     if peers[index].session != nil {
-      sendMessage(message, to: index, at: peers[index].path.next(now: now), into: &out)
+      sendMessage(message, to: index, at: destinations(of: index, now: now), into: &out)
     } else {
       enqueue(message, to: index, now: now)
       sayHelloIfDue(to: index, now: now, into: &out)
@@ -147,6 +155,15 @@ public struct SealedSessions: Sendable {
 // MARK: - Sending
 
 extension SealedSessions {
+  private mutating func destinations(of index: Int, now: Instant) -> [IPEndpoint] {
+    let places = peers[index].path.next(now: now)
+    let cluster = peers[index].cluster
+    return places.filter { place in
+      if peers[index].path.hasAnswered(place, now: now) { return true }
+      return budgets[cluster, default: AddressBudget()].admit(to: place, now: now)
+    }
+  }
+
   mutating func sendMessage(
     _ message: [UInt8], to index: Int, at places: [IPEndpoint], into out: inout [OutgoingDatagram]
   ) {
@@ -231,7 +248,7 @@ extension SealedSessions {
     to index: Int, now: Instant, into out: inout [OutgoingDatagram]
   ) {
     guard now >= peers[index].nextHello else { return }
-    sayHello(to: index, at: peers[index].path.next(now: now), into: &out)
+    sayHello(to: index, at: destinations(of: index, now: now), into: &out)
     let delay = peers[index].helloDelay
     let jitter = Int64.random(in: 0...max(delay.nanoseconds / 4, 1), using: &rng)
     peers[index].nextHello = now + delay + .nanoseconds(jitter)
