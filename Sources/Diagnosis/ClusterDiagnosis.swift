@@ -17,6 +17,9 @@ public struct ClusterDiagnosis: Sendable {
     (.slices, "patch"), (.clusterPeers, "patch"),
   ]
 
+  /// Selects the Pods of node agents.
+  public static let agentLabel = "app.kubernetes.io/name=starling-node"
+
   /// Takes the watched objects, the peer's namespace, and the `host:port` addresses that the peer advertises.
   public init(_ objects: ClusterObjects, namespace: String, advertised: [String]) {
     (self.objects, self.namespace, self.advertised) = (objects, namespace, advertised)
@@ -30,7 +33,9 @@ public struct ClusterDiagnosis: Sendable {
   }
 
   /// Returns the findings at a time in milliseconds since 1970. Objects get a minute to become ready.
-  public func findings(now: UInt64) -> [Finding] {
+  ///
+  /// - Parameter agents: the Pods with `agentLabel`; empty if they are not known.
+  public func findings(now: UInt64, agents: [JSON] = []) -> [Finding] {
     func isOld(_ object: KubernetesObject) -> Bool { object.createdMilliseconds + 60_000 < now }
     var out = Self.needs.map(\.type).filter {
       $0.group == MCS.group || $0.group == ResourceType.slices.group
@@ -38,15 +43,25 @@ public struct ClusterDiagnosis: Sendable {
     .filter { !isServed($0) }.map {
       Finding(.crdMissing, "crd/\($0)", "the API server does not serve it")
     }
-    let networks = nodes.compactMap { objects[ObjectID(.nodeNetworks, ObjectKey(name: $0.name))] }
-    out += NodeStatus.problems(networks).map {
-      Finding(.nodeAgentFailing, "node/\($0.node)", $0.message, arguments: [namespace])
-    }
-    for network in networks where network.status["observedGeneration"] == nil && isOld(network) {
-      out.append(
-        Finding(
-          .nodeAgentMissing, "node/\(network.name)", "no agent reports from it",
-          arguments: [namespace]))
+    let pods = Dictionary(grouping: agents) { $0.at("spec", "nodeName")?.string ?? "" }
+    for (name, _) in nodes {
+      let key = ObjectKey(name: name)
+      guard let network = objects[ObjectID(.nodeNetworks, key)],
+        objects[ObjectID(.nodes, key)]?.labels[NodeNetworkPlanner.systemLabel] != "windows"
+      else { continue }
+      // An agent that is killed with its feed leaves its last report behind.
+      let isGone = !agents.isEmpty && pods[name] == nil
+      let problem =
+        pods[name]?.lazy.compactMap { Self.problem(ofAgent: $0, now: now) }.first
+        ?? (isGone ? nil : NodeStatus.problems([network]).first?.message)
+      if let problem {
+        out.append(Finding(.nodeAgentFailing, "node/\(name)", problem, arguments: [namespace]))
+      }
+      if isOld(network), isGone || network.status["observedGeneration"] == nil {
+        out.append(
+          Finding(
+            .nodeAgentMissing, "node/\(name)", "no agent reports from it", arguments: [namespace]))
+      }
     }
     for service in objects.all(.services)
     where service.namespace == namespace && service.spec["type"] == "LoadBalancer" && isOld(service)
@@ -59,6 +74,29 @@ public struct ClusterDiagnosis: Sendable {
           arguments: [namespace, service.name]))
     }
     return out
+  }
+
+  /// Returns why the Pod of an agent has not been ready for a minute; `nil` if it is ready, or ends.
+  private static func problem(ofAgent pod: JSON, now: UInt64) -> String? {
+    guard pod.at("metadata", "deletionTimestamp") == nil,
+      let ready = pod.at("status", "conditions")?.array?.first(where: { $0["type"] == "Ready" }),
+      ready["status"] != "True",
+      let since = ready["lastTransitionTime"]?.string.flatMap({
+        CivilDate.milliseconds(rfc3339: $0)
+      })
+    else { return nil }
+    let waiting = ["initContainerStatuses", "containerStatuses"]
+      .flatMap { pod.at("status", $0)?.array ?? [] }.compactMap { container in
+        container.at("state", "waiting", "reason")?.string.map {
+          "\(container["name"]?.string ?? ""): \($0)"
+        }
+      }
+    // A container that crashes is ready for a moment at each start.
+    guard since + 60_000 < now || waiting.contains(where: { $0.hasSuffix("BackOff") }) else {
+      return nil
+    }
+    let name = pod.at("metadata", "name")?.string ?? ""
+    return (["the agent's Pod \(name) is not ready"] + waiting).joined(separator: "; ")
   }
 
   /// In a cluster without load balancers, `starling install` lets the peer advertise its Service's NodePort.

@@ -53,8 +53,12 @@ actor NodeAcknowledger {
     }
   }
 
-  /// The agent may leave this node for good, and no change should wait for it then.
-  func withdraw() async { _ = await write(NodeAcknowledgement(generation: nil)) }
+  /// The agent may leave this node for good. No change should wait for it then, and its last report no longer holds.
+  func withdraw() async {
+    var status = NodeAcknowledgement(generation: nil).patch
+    status["conditions"] = .null
+    _ = await patch(status)
+  }
 
   /// The agent's state, if it differs from what the NodeNetwork says.
   private func news() -> NodeAcknowledgement? {
@@ -70,12 +74,13 @@ actor NodeAcknowledger {
   }
 
   private func write(_ acknowledgement: NodeAcknowledgement) async -> Bool {
-    let request = APIRequest.mergePatch(
-      node, ["status": acknowledgement.patch], subresource: "status")
-    guard (try? await transport.send(request, timeout: .seconds(2)))?.isSuccess == true else {
-      return false
-    }
+    guard await patch(acknowledgement.patch) else { return false }
     if written != nil { written = acknowledgement }
     return true
+  }
+
+  private func patch(_ status: JSON) async -> Bool {
+    let request = APIRequest.mergePatch(node, ["status": status], subresource: "status")
+    return (try? await transport.send(request, timeout: .seconds(2)))?.isSuccess == true
   }
 }

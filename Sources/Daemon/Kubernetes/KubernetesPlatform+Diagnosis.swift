@@ -41,7 +41,8 @@ extension KubernetesPlatform {
     async let dns = clusterDNS()
     async let rights = isThorough ? missingRights() : []
     async let proxies = kubeProxies(isThorough ? cluster?.nodes ?? [] : [])
-    var out = cluster?.findings(now: SystemClock.now.wallMilliseconds) ?? []
+    let agents = isThorough ? await agentPods() : []
+    var out = cluster?.findings(now: SystemClock.now.wallMilliseconds, agents: agents) ?? []
     if !isThorough, await watch?.isConnected == false {
       out.append(Finding(.apiServerUnreachable, "apiserver", "no watch is open"))
     }
@@ -52,6 +53,14 @@ extension KubernetesPlatform {
       out.append(Finding(.objectRefused, "\(id)", reason, slice: slice?.name))
     }
     return await out + dns + rights + proxies
+  }
+
+  /// The watch keeps too little of a Pod to say whether it is ready. Empty if the API server does not answer in time.
+  private func agentPods() async -> [JSON] {
+    let request = APIRequest.list(
+      .pods, namespace: namespace, labelSelector: ClusterDiagnosis.agentLabel)
+    guard let answer = try? await transport.send(request, timeout: .seconds(2)) else { return [] }
+    return (try? JSON(parsing: answer.body, limits: .page))?["items"]?.array ?? []
   }
 
   /// A peer in a Pod has the same resolver as other Pods.

@@ -56,6 +56,15 @@ import Testing
         })
     }
   }
+
+  @Test func aFeedThatEndsTakesItsReportBack() async throws {
+    try await Node.with { node in
+      try node.applyDocument()
+      #expect(await eventually(within: .seconds(60)) { await node.reasons == [.applied: 1] })
+    } afterwards: { node in
+      #expect(await eventually { await node.reasons == [nil: 1] })
+    }
+  }
 }
 
 /// A cluster with one node and its feed. The test plays the agent.
@@ -66,7 +75,9 @@ private struct Node {
 
   private var document: String { lab.clusters[0].directory.file("node.json") }
 
-  static func with(_ body: (Node) async throws -> Void) async throws {
+  static func with(
+    _ body: (Node) async throws -> Void, afterwards: (Node) async -> Void = { _ in }
+  ) async throws {
     try await KubernetesLab.with(.fake, 1) { lab in
       let node = Node(lab: lab)
       let key = ObjectKey(name: "node0")
@@ -88,6 +99,7 @@ private struct Node {
       try await body(node)
       await group.triggerGracefulShutdown()
       await running
+      await afterwards(node)
     }
   }
 
@@ -96,6 +108,14 @@ private struct Node {
     get async {
       let watch = platform?.state.withLock { $0.watch }
       return await watch?.objects?.all(.nodeNetworks).first.map(NodeAcknowledgement.init)
+    }
+  }
+
+  /// Of the NodeNetworks' condition `Ready`, as the peer sees them.
+  var reasons: [NodeStatus.Reason?: Int] {
+    get async {
+      let watch = platform?.state.withLock { $0.watch }
+      return NodeStatus.counts(await watch?.objects?.all(.nodeNetworks) ?? [])
     }
   }
 
