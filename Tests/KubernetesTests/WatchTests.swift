@@ -15,6 +15,8 @@ private struct Watched {
   var stream: (call: WatchMachine.Call, version: Int)?
   /// Answers the next requests in place of the server.
   var refusals: [APIResponse] = []
+  /// A list without pages is more than the transport takes.
+  var isTooLarge = false
 
   init(pageSize: Int = 3, optional: Bool = false, limits: ObjectStore.Limits = .standard) {
     var configuration = WatchConfiguration(.services)
@@ -40,6 +42,10 @@ private struct Watched {
     case .send(let call, let request, let isStream):
       requests += 1
       if !refusals.isEmpty { return handle(.answered(call, refusals.removeFirst())) }
+      if isTooLarge, !isStream, CollectionServer.query(request)["limit"] == nil {
+        server.tokensExpire = false
+        return handle(.ended(call, .tooLarge))
+      }
       guard isStream else { return handle(.answered(call, server.answer(list: request))) }
       switch server.open(request) {
       case .success(let version):
@@ -138,6 +144,16 @@ private struct Watched {
     world.handle(.start)
     world.advance(.seconds(1))
     #expect(world.isEqual && world.machine.isSynced && world.server.pagesServed == 3)
+  }
+
+  @Test func aListThatIsTooLargeIsReadInPagesAgain() {
+    var world = Watched()
+    for index in 0..<10 { world.server.write("s\(index)", value: 1) }
+    (world.server.tokensExpire, world.isTooLarge) = (true, true)
+    world.handle(.start)
+    world.advance(.seconds(10))
+    #expect(world.events.contains(.failed(.tooLarge)))
+    #expect(world.isEqual && world.machine.isSynced)
   }
 
   @Test func aCutLineIsToldAgain() {

@@ -275,7 +275,10 @@ public struct WatchMachine: Sendable {
     }
     switch phase {
     case .stopped, .waiting: break
-    case .listing: wait(then: .list, now: now)
+    case .listing:
+      // A list that does not fit one answer never will.
+      if failure == .tooLarge { listsWhole = false }
+      wait(then: .list, now: now)
     case .opening: wait(then: .watch, now: now)
     case .watching(let since, _):
       if failure == nil {
