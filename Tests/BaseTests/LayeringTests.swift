@@ -5,7 +5,8 @@ import Testing
 @Suite struct LayeringTests {
   private static let cores: Set<String> = [
     "Base", "Controller", "Diagnosis", "Installer", "Kubernetes", "Membership", "Migration",
-    "Naming", "Nodes", "Peer", "Replication", "SetReconciliation", "Slices", "Tunnel",
+    "Naming", "Netlink", "Nodes", "Peer", "Replication", "SetReconciliation", "Slices",
+    "Standalone", "Tunnel",
   ]
   private static let lineLimit = 500
   private static let targetLimit = 8_000
