@@ -55,8 +55,9 @@ extension AdminSession {
   ) async throws {
     try await withPeer { client in
       var state = try await signingState(client)
-      let shown = try plan(state.snapshot)
+      var shown = try plan(state.snapshot)
       if request.ifUnchanged { try shown.check(unchanged: request.bases) }
+      shown = await client.assess(shown, on: state.snapshot)
       if !request.format.isStructured { show(shown, request) }
       guard !shown.isEmpty else {
         try await Delivery(self).flush(state.outbox, to: client)
@@ -75,7 +76,8 @@ extension AdminSession {
             fix: "Run the command again and check the new plan.")
         }
       }
-      let current = try plan(state.snapshot)
+      var current = try plan(state.snapshot)
+      current.trafficLoss = shown.trafficLoss
       let choice = try state.choice(
         for: key.publicKey, needs: current.needs, under: request.under, now: now)
       let changesets = try sign(current, state, choice, key.signer, request)

@@ -102,7 +102,13 @@ extension AdminSession {
       let state = try await signingState(client)
       let removal = try ClusterRemoval(
         cluster, from: state.snapshot, grants: state.grants, force: force)
-      if !request.format.isStructured { print(removal.text(style: output)) }
+      let loss = await client.trafficLoss(
+        in: removal.slices, by: removal.writes, on: state.snapshot)
+      if !request.format.isStructured {
+        // No rollback gives a cluster its grants back.
+        let warnings = loss.map { $0.text(style: output, canRollBack: false) }
+        print(removal.text(style: output) + warnings.joined())
+      }
       try confirm("Remove cluster \(cluster)?", isConfirmed: request.isConfirmed)
       let key = try signingKey()
       let needs = removal.needs { id in Set(state.chain(of: id)).union([state.clusterSet]) }
@@ -116,7 +122,8 @@ extension AdminSession {
         after: state.snapshot)
       let delivery = Delivery(
         self, wait: request.wait, showsProgress: !request.format.isStructured)
-      let report = try await delivery.send([changeset], outbox: state.outbox, to: client)
+      var report = try await delivery.send([changeset], outbox: state.outbox, to: client)
+      report.trafficLoss = loss
       try print(report, request.format) {
         "\(report.progressLine ?? "changeset \(changeset.id.short) accepted")\n"
       }

@@ -26,6 +26,8 @@ public struct PlanReport: Codable, Hashable, Sendable {
   public var deleted: Int
   public var changes: [Change]
   public var notes: [String]
+  /// One element for each slice in which the plan can end traffic.
+  public var trafficLoss: [TrafficLossReport]
 
   public init(_ plan: ChangePlan) {
     slices = plan.slices.map(\.slice)
@@ -38,12 +40,15 @@ public struct PlanReport: Codable, Hashable, Sendable {
     func count(_ kind: PlanChange.Kind) -> Int { plan.changes.count { $0.kind == kind } }
     (created, changed, deleted) = (count(.created), count(.changed), count(.deleted))
     notes = plan.notes
+    trafficLoss = plan.trafficLoss
   }
 }
 
 /// The outcome of a change that was sent, as `-o json` shows it. Field names are stable.
 public struct DeliveryReport: Codable, Hashable, Sendable {
   public var plan: PlanReport?
+  /// As in a plan, for the removal of a cluster, which has none.
+  public var trafficLoss: [TrafficLossReport]?
   /// The peer's results; empty if there was nothing to change.
   public var results: [APIPushResult]
   /// The number of clusters that have stored the change, out of `total`, after `elapsedMilliseconds`. Set with

@@ -8,6 +8,8 @@ public struct ChangePlan: Hashable, Sendable {
   public var slices: [SlicePlan]
   /// The registers' state that it was made from, by slice.
   public var bases: [String: Digest]
+  /// The services whose traffic it can end, once `PeerClient.assess` has looked.
+  public var trafficLoss: [TrafficLossReport] = []
 
   public init(slices: [SlicePlan] = [], bases: [String: Digest] = [:]) {
     self.slices = slices
@@ -88,6 +90,7 @@ public struct ChangePlan: Hashable, Sendable {
         out += "  \(style(Self.tone(of: line), line))\n"
       }
       for note in slice.notes { out += "  \(style(.warning, "! \(note)"))\n" }
+      for loss in trafficLoss where loss.slice == slice.slice { out += loss.text(style: style) }
     }
     return out
   }

@@ -94,7 +94,15 @@ public struct SlicePlan: Hashable, Sendable {
       errors.add(SlicePath.section(other, .qos).text, "uses this slice as its QoS profile")
     }
     if current.exportCount > 0, !force {
-      errors.add("slice/\(name)/export", "\(current.exportCount) exports still exist")
+      let exports = source.paths(withPrefix: "slice/\(name)/export/", in: .slice(name))
+        .compactMap { path -> String? in
+          guard case .export(_, let cluster, let service) = SlicePath(path) else { return nil }
+          return "\(service) in \(cluster)"
+        }
+      let shown = exports.prefix(10).joined(separator: ", ")
+      errors.add(
+        "slice/\(name)/export",
+        "\(exports.count) exports still exist: \(shown)\(exports.count > 10 ? ", ..." : "")")
     }
     guard errors.isEmpty else { throw errors.result }
     var builder = PlanBuilder(source: source)
@@ -116,7 +124,7 @@ public struct SlicePlan: Hashable, Sendable {
 }
 
 /// Compares desired sections with registers and keeps what differs.
-private struct PlanBuilder<Source: RegisterSource> {
+struct PlanBuilder<Source: RegisterSource> {
   let source: Source
   var writes: [RegisterWrite] = []
   var changes: [PlanChange] = []
@@ -169,7 +177,7 @@ private struct PlanBuilder<Source: RegisterSource> {
     record(path, old: source.value(path.text), new: nil)
   }
 
-  private mutating func record(_ path: SlicePath, old: Value?, new: Value?) {
+  mutating func record(_ path: SlicePath, old: Value?, new: Value?) {
     guard let change = PlanChange(path: path.text, old: old, new: new) else { return }
     changes.append(change)
     writes.append(RegisterWrite(path: path.text, value: new))

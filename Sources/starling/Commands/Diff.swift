@@ -21,9 +21,14 @@ struct Diff: AsyncParsableCommand {
     let session = try common.session()
     let differs = try await session.withPeer { client in
       let state = try await session.signingState(client)
-      let plan = try ChangePlan(applying: files, to: state.snapshot)
+      let plan = await client.assess(
+        try ChangePlan(applying: files, to: state.snapshot), on: state.snapshot)
       let text = try SliceWork.diff(files, state.snapshot, style: session.output)
       try session.print(PlanReport(plan), output.output) { text }
+      // Standard output stays a unified diff.
+      for loss in plan.trafficLoss where !output.output.isStructured {
+        Terminal.write(loss.text(style: session.errors), to: .error)
+      }
       return !plan.isEmpty
     }
     if differs { throw ExitCode(ExitStatus.differs.rawValue) }

@@ -18,7 +18,8 @@ struct Plan: AsyncParsableCommand {
     let session = try common.session()
     try await session.withPeer { client in
       let state = try await session.signingState(client)
-      let plan = try ChangePlan(applying: files, to: state.snapshot)
+      let plan = await client.assess(
+        try ChangePlan(applying: files, to: state.snapshot), on: state.snapshot)
       try session.print(PlanReport(plan), output.output) { plan.text(style: session.output) }
     }
   }
