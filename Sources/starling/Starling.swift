@@ -46,9 +46,8 @@ struct Starling: AsyncParsableCommand {
       CommandGroup(
         name: "Change",
         subcommands: [
-          Plan.self, Apply.self, Diff.self, Edit.self, Delete.self, Slice.self, Drain.self,
-          Undrain.self, Label.self, Import.self, Sign.self,
-          Cosign.self, Push.self,
+          Plan.self, Apply.self, Diff.self, Edit.self, Delete.self, Rollback.self, Slice.self,
+          Drain.self, Undrain.self, Label.self, Import.self, Sign.self, Cosign.self, Push.self,
         ]),
       CommandGroup(
         name: "Look",

@@ -10,6 +10,8 @@ internal import Wire
 public struct SigningState: Sendable {
   public var clusterSet: Digest
   public var snapshot: RegisterSnapshot
+  /// The registers of the scope `clusterset` as the peer answered them, with deletions and conflicts.
+  var registers: [APIRegister] = []
   public var grants: [APIGrant]
   /// Signed before, not sent yet.
   public var outbox: [Changeset]
@@ -18,6 +20,7 @@ public struct SigningState: Sendable {
   init(_ registers: APIRegisters, grants: APIGrants, outbox: [Changeset]) {
     clusterSet = registers.clusterSet
     snapshot = RegisterSnapshot(registers)
+    self.registers = registers.registers.filter { $0.scope == .clusterset }
     self.grants = grants.grants
     self.outbox = outbox
     for changeset in outbox { snapshot.include(changeset) }

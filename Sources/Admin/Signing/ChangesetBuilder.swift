@@ -42,11 +42,52 @@ public struct ChangesetBuilder: Sendable {
     writes: [RegisterWrite] = [], grant: Grant? = nil, floors: [Floor] = [],
     rootChange: RootChange? = nil, message: String = "", after snapshot: RegisterSnapshot
   ) throws(AdminError) -> Changeset {
+    var draft = try self.draft(writes, message: message, after: snapshot)
+    (draft.grant, draft.floors, draft.rootChange) = (grant, floors, rootChange)
+    return signed(draft, change: draft.time, after: snapshot) ?? signed(draft)
+  }
+
+  /// Signs the writes in as few changesets as the bounds on one allow. Nearly always one, which is applied atomically.
+  ///
+  /// - Throws: `AdminError` if a single write is too large for a changeset.
+  public mutating func changesets(
+    writes: [RegisterWrite], message: String = "", after snapshot: RegisterSnapshot
+  ) throws(AdminError) -> [Changeset] {
+    var ahead = clock
+    return try changesets(writes, of: ahead.next(now: now), message: message, after: snapshot)
+  }
+
+  private mutating func changesets(
+    _ writes: [RegisterWrite], of change: HybridTime, message: String,
+    after snapshot: RegisterSnapshot
+  ) throws(AdminError) -> [Changeset] {
+    guard !writes.isEmpty else { return [] }
+    let before = clock
+    if writes.count <= Changeset.maximumWrites {
+      let draft = try self.draft(writes, message: message, after: snapshot)
+      if let whole = signed(draft, change: change, after: snapshot) { return [whole] }
+      guard writes.count > 1 else {
+        let bare = signed(draft)
+        if Self.fits(bare) { return [bare] }
+        throw AdminError(
+          .failed,
+          "\(writes[0].path) is larger than a changeset may be "
+            + "(\(Changeset.maximumBytes) bytes); nothing was sent")
+      }
+    }
+    clock = before
+    let middle = writes.count / 2
+    return try changesets(Array(writes[..<middle]), of: change, message: message, after: snapshot)
+      + changesets(Array(writes[middle...]), of: change, message: message, after: snapshot)
+  }
+
+  private mutating func draft(
+    _ writes: [RegisterWrite], message: String, after snapshot: RegisterSnapshot
+  ) throws(AdminError) -> Changeset {
     var draft = Changeset(
       id: .zero, body: [], endorsements: [], clusterSet: clusterSet,
       scope: writes.first?.scope ?? .clusterset, under: under, author: signer.publicKey,
-      time: clock.next(now: now), grant: grant, floors: floors, rootChange: rootChange,
-      message: Self.bounded(message))
+      time: clock.next(now: now), message: Self.bounded(message))
     for write in writes {
       guard
         let made = Write(
@@ -60,31 +101,28 @@ public struct ChangesetBuilder: Sendable {
       }
       draft.writes.append(made)
     }
-    return ChangesetCodec.seal(draft, crypto: .sodium).signed(by: signer)
+    return draft
   }
 
-  /// Signs the writes in as few changesets as the bounds on one allow. Nearly always one, which is applied atomically.
-  ///
-  /// - Throws: `AdminError` if a single write is too large for a changeset.
-  public mutating func changesets(
-    writes: [RegisterWrite], message: String = "", after snapshot: RegisterSnapshot
-  ) throws(AdminError) -> [Changeset] {
-    guard !writes.isEmpty else { return [] }
-    let before = clock
-    if writes.count <= Changeset.maximumWrites {
-      let whole = try changeset(writes: writes, message: message, after: snapshot)
-      if ChangesetCodec.encode(whole).count <= Self.byteLimit { return [whole] }
-      guard writes.count > 1 else {
-        throw AdminError(
-          .failed,
-          "\(writes[0].path) is larger than a changeset may be "
-            + "(\(Changeset.maximumBytes) bytes); nothing was sent")
-      }
+  private func signed(_ draft: Changeset) -> Changeset {
+    ChangesetCodec.seal(draft, crypto: .sodium).signed(by: signer)
+  }
+
+  /// Signs a draft with the values that it replaces in slices, for a rollback; `nil` if that is too large.
+  private func signed(
+    _ draft: Changeset, change: HybridTime, after snapshot: RegisterSnapshot
+  ) -> Changeset? {
+    var replaced: [String: ReplacedValue] = [:]
+    for write in draft.writes where SlicePath(write.path)?.slice != nil {
+      let old = snapshot.table.value(write.path, in: draft.scope)
+      if old != write.value { replaced[write.path] = ReplacedValue(value: old, change: change) }
     }
-    clock = before
-    let middle = writes.count / 2
-    return try changesets(writes: Array(writes[..<middle]), message: message, after: snapshot)
-      + changesets(writes: Array(writes[middle...]), message: message, after: snapshot)
+    let made = ChangesetCodec.seal(draft, replacing: replaced, crypto: .sodium).signed(by: signer)
+    return Self.fits(made) ? made : nil
+  }
+
+  private static func fits(_ changeset: Changeset) -> Bool {
+    ChangesetCodec.encode(changeset).count <= byteLimit
   }
 
   /// Leaves room for the signatures of a threshold.

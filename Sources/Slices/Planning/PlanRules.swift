@@ -7,9 +7,11 @@ struct PlanRules<Source: RegisterSource> {
   let current: CurrentSlice
   let source: Source
   let errors: FieldErrors
+  /// Whether the range and the overlay may change although the slice has members.
+  var mayRenumber = false
 
   func check() {
-    checkImmutables()
+    if !mayRenumber { checkImmutables() }
     checkProfile()
     for (index, member) in manifest.members.enumerated() {
       let path = "spec.members[\(index)]"
