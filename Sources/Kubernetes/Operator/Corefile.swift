@@ -39,9 +39,15 @@ public struct Corefile: Hashable, Sendable {
 
   /// The Corefile without our block. A marker without its counterpart is left for people to look at.
   public var withoutBlock: Corefile {
-    guard let start = text.range(of: Self.begin),
+    guard var start = text.range(of: Self.begin),
       let stop = text.range(of: Self.end, from: start.upperBound)
     else { return self }
+    // The lines after a marker that has lost its end are not ours.
+    while let later = text.range(of: Self.begin, from: start.upperBound),
+      later.lowerBound < stop.lowerBound
+    {
+      start = later
+    }
     var end = stop.upperBound
     if end < text.endIndex, text[end] == "\n" { end = text.index(after: end) }
     return Corefile(String(text[..<start.lowerBound] + text[end...]))
