@@ -40,7 +40,7 @@ public enum CheckObjects {
       [
         "spec": [
           "terminationGracePeriodSeconds": 0, "automountServiceAccountToken": false,
-          "enableServiceLinks": false,
+          "enableServiceLinks": false, "nodeSelector": ["kubernetes.io/os": "linux"],
           "securityContext": [
             "runAsNonRoot": true, "runAsUser": 65532, "seccompProfile": ["type": "RuntimeDefault"],
           ],

@@ -3,6 +3,8 @@ public import Kubernetes
 
 /// The facts that an API server reported about its cluster, before anything is changed there.
 public struct ClusterFacts: Hashable, Sendable {
+  /// The UID of the namespace `kube-system`; empty if rights are missing.
+  public var uid = ""
   /// The response to `/version`.
   public var version: JSON = .null
   public var nodes: [KubernetesObject] = []
@@ -17,6 +19,10 @@ public struct ClusterFacts: Hashable, Sendable {
   public var serviceRanges: [String] = []
   /// The peers' namespace, if it exists.
   public var namespace: KubernetesObject?
+  /// The namespace of the test request, if it exists.
+  public var checkNamespace: KubernetesObject?
+  /// The ClusterRoleBinding `starling`, which names the namespace of the peers wherever they are.
+  public var binding: KubernetesObject?
   /// The peers' StatefulSet, and the volume of the first one.
   public var statefulSet: KubernetesObject?
   public var hasVolume = false

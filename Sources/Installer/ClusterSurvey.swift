@@ -33,9 +33,31 @@ public struct ClusterSurvey: Hashable, Sendable {
   public var upgradeProblems: [InstallProblem] {
     guard facts.missingRights.isEmpty else { return rightsProblems }
     guard facts.statefulSet != nil else {
-      return [.init("Starling is not installed there", fix: "Run `starling install`.")]
+      return [
+        elsewhereProblem ?? .init("Starling is not installed there", fix: "Run `starling install`.")
+      ]
     }
     return versionProblems + ownerProblems
+  }
+
+  /// The problems that prevent the test request of `starling install`.
+  public var checkProblems: [InstallProblem] {
+    guard let space = facts.checkNamespace, !Ownership.isApplied(space) else { return [] }
+    return [
+      .init(
+        "it has a namespace \(space.name) of someone else, and the test request would delete it",
+        fix: "Give --no-check.")
+    ]
+  }
+
+  /// The problem of a cluster whose peers are in another namespace. They depend on the same cluster-wide objects.
+  public var elsewhereProblem: InstallProblem? {
+    guard let home = facts.binding?.json["subjects"]?.array?.first?["namespace"]?.string,
+      home != Self.namespace
+    else { return nil }
+    return .init(
+      "the ClusterRoleBinding starling belongs to an installation in the namespace \(home.printable())",
+      fix: "Manage that one with the tool that installed it, such as Helm.")
   }
 
   /// The risks that prevent `starling upgrade` without `--force`.
@@ -99,7 +121,7 @@ public struct ClusterSurvey: Hashable, Sendable {
             + Self.namespace)
       ]
     }
-    return []
+    return elsewhereProblem.map { [$0] } ?? []
   }
 
   private func storageProblems(_ named: String?) -> [InstallProblem] {
@@ -159,8 +181,20 @@ public struct ClusterSurvey: Hashable, Sendable {
 
   // MARK: - What is there
 
-  /// By name, because ClusterProfiles and other types share the API group.
-  private var serviceTypes: [KubernetesObject] {
+  /// Whether the cluster has a part of an installation, which may have been cut off.
+  public var hasStarling: Bool {
+    facts.statefulSet != nil || facts.binding != nil
+      || facts.namespace?.labels[Ownership.partOf] == ObjectNames.manager
+  }
+
+  /// Whether two contexts lead to one cluster. Copies of one etcd have one UID, and differ once Starling is in one of them.
+  public func isSameCluster(as other: ClusterSurvey) -> Bool {
+    !facts.uid.isEmpty && facts.uid == other.facts.uid
+      && facts.namespace?.uid == other.facts.namespace?.uid
+  }
+
+  /// The CRDs of the MCS API, found by name because ClusterProfiles and other types share the API group.
+  public var serviceTypes: [KubernetesObject] {
     facts.customResources.filter {
       ["\(ResourceType.serviceExports)", "\(ResourceType.serviceImports)"].contains($0.name)
     }
@@ -176,8 +210,10 @@ public struct ClusterSurvey: Hashable, Sendable {
     Revision(facts.statefulSet.map { [InstallObject(.statefulSets, $0)] } ?? [])
   }
 
-  /// Whether the types of the Multi-Cluster Services API have to be made.
-  public var needsServiceTypes: Bool { serviceTypes.isEmpty }
+  /// Whether the types of the Multi-Cluster Services API have to be made. A run that was cut off may have made one.
+  public var needsServiceTypes: Bool {
+    serviceTypes.count < 2 && serviceTypes.allSatisfy { Ownership.isCreated(definition: $0) }
+  }
 
   /// How the cluster's DNS learns of slices; `nil`: not in a way that is known here.
   public var adapter: ClusterDNSPlanner.Adapter? {

@@ -12,8 +12,6 @@ package struct ClusterClient: Sendable {
   package let transport: APITransport
   package let pods: PodConnector
 
-  /// Keeps what this program sets apart from what the peer sets.
-  static let manager = "starling-install"
   static let poll: Duration = .milliseconds(200)
 
   package init(_ context: String, _ access: ClusterAccess) {
@@ -96,7 +94,7 @@ package struct ClusterClient: Sendable {
   }
 
   @discardableResult
-  func apply(_ object: InstallObject, as manager: String = Self.manager) async throws
+  func apply(_ object: InstallObject, as manager: String = Ownership.installer) async throws
     -> KubernetesObject
   {
     let what = "apply \(object.object.json["kind"]?.string ?? "") \(object.id.key)"
@@ -116,12 +114,16 @@ package struct ClusterClient: Sendable {
   }
 
   /// An object that is gone already is accepted.
-  package func delete(_ type: ResourceType, _ key: ObjectKey) async throws {
+  ///
+  /// - Returns: whether it was there.
+  @discardableResult
+  package func delete(_ type: ResourceType, _ key: ObjectKey) async throws -> Bool {
     let what = "delete \(type) \(key)"
     let response = try await send(.delete(ObjectID(type, key), uid: ""), what)
     guard response.isSuccess || response.status == 404 else {
       throw failure(response.failure, what)
     }
+    return response.isSuccess
   }
 
   // MARK: Waiting
@@ -178,7 +180,21 @@ extension ClusterClient {
     facts.options = options?.json["data"]?.texts ?? [:]
     facts.policies = try await list(.admissionPolicies).filter { $0.name.hasPrefix("starling-") }
     facts.hasVolume = try await claim != nil
+    facts.uid = try await uid()
+    facts.binding = try await get(.clusterRoleBindings, ObjectKey(name: "starling"))
+    facts.checkNamespace = try await get(.namespaces, ObjectKey(name: CheckObjects.namespace))
     return facts
+  }
+
+  /// The cluster's identity.
+  func uid() async throws -> String {
+    guard let uid = try await get(.namespaces, ObjectKey(name: "kube-system"))?.uid, !uid.isEmpty
+    else {
+      throw AdminError(
+        .failed, "\(context): it has no namespace kube-system, by which a cluster is known",
+        fix: "Check the context: kubectl --context \(context) get namespaces")
+    }
+    return uid
   }
 
   /// Asked one by one, since an admin of Starling alone may have no more than these.

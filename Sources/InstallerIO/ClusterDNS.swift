@@ -6,11 +6,14 @@ internal import Kubernetes
 extension ClusterClient {
   /// The same edit that the peer makes, and no other: CoreDNS needs half a minute to read it, which then passes while
   /// the peers start. With `none` it is undone.
+  ///
+  /// - Returns: whether it changed something.
+  @discardableResult
   func editDNS(
     _ adapter: ClusterDNSPlanner.Adapter, zones: [String] = []
-  ) async throws {
+  ) async throws -> Bool {
     let key = ObjectKey(namespace: ClusterSurvey.namespace, name: ClusterDNSPlanner.serviceName)
-    for _ in 0..<8 {
+    for attempt in 0..<8 {
       var objects = ClusterObjects()
       for name in ["coredns", "coredns-custom", "node-local-dns"] {
         let key = ObjectKey(namespace: ClusterDNSPlanner.namespace, name: name)
@@ -21,7 +24,7 @@ extension ClusterClient {
       }
       let servers = ClusterDNSPlanner.servers(objects, namespace: ClusterSurvey.namespace)
       let actions = ClusterDNSPlanner.actions(adapter, zones: zones, servers: servers, objects)
-      guard !actions.isEmpty else { return }
+      guard !actions.isEmpty else { return attempt > 0 }
       var isWritten = true
       for action in actions {
         let what = "edit \(action.id)"
@@ -33,7 +36,10 @@ extension ClusterClient {
           throw failure(response.failure, what)
         }
       }
-      if isWritten { return try await refreshDNS() }
+      if isWritten {
+        try await refreshDNS()
+        return true
+      }
     }
     throw AdminError(
       .failed, "\(context): the configuration of CoreDNS changes all the time",
@@ -41,13 +47,19 @@ extension ClusterClient {
   }
 
   /// Forwards `zones` to the peers if the cluster has OpenShift's DNS operator. Without zones the edit is undone.
-  func editOpenShiftDNS(zones: [String]) async throws {
+  ///
+  /// - Returns: whether it changed something.
+  @discardableResult
+  func editOpenShiftDNS(zones: [String]) async throws -> Bool {
     let id = OpenShiftDNS.id
-    guard let dns = try await get(id.type, id.key) else { return }
+    guard let dns = try await get(id.type, id.key) else { return false }
     let key = ObjectKey(namespace: ClusterSurvey.namespace, name: ClusterDNSPlanner.serviceName)
     let servers = try await get(.services, key)?.spec["clusterIPs"]?.array?.compactMap(\.string)
-    guard let patch = OpenShiftDNS.patch(dns, zones: zones, servers: servers ?? []) else { return }
+    guard let patch = OpenShiftDNS.patch(dns, zones: zones, servers: servers ?? []) else {
+      return false
+    }
     try await self.patch(id, patch)
+    return true
   }
 
   /// The kubelet brings a changed ConfigMap to a Pod when it looks at the Pod, which a change of the Pod makes it do.

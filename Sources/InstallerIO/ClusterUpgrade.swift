@@ -7,6 +7,7 @@ internal import Host
 internal import Installer
 internal import Kubernetes
 internal import KubernetesIO
+internal import Replication
 
 /// `starling upgrade`: replaces the release in one cluster after the other, and stops at the first failure.
 public struct ClusterUpgrade: Sendable {
@@ -20,6 +21,9 @@ public struct ClusterUpgrade: Sendable {
 
   private struct Plan: Sendable {
     var client: ClusterClient
+    var survey: ClusterSurvey
+    /// For a cluster that release 0.2.0 installed, which recorded none.
+    var record: InstallRecord?
     /// What a failure restores.
     var previous: Revision
     var next: Revision
@@ -35,7 +39,7 @@ public struct ClusterUpgrade: Sendable {
   ///
   /// - Parameters:
   ///   - contexts: of the kubeconfig, in the order of the upgrade.
-  ///   - force: ignores versions, edited policies and lost tunnels. Another member can cause the first and the last.
+  ///   - force: ignores versions, edited policies, lost tunnels, and a context that leads to another ClusterSet now.
   public init(_ session: AdminSession, contexts: [String], to target: Target, force: Bool) {
     self.force = force
     self.session = session
@@ -48,13 +52,22 @@ public struct ClusterUpgrade: Sendable {
   ///
   /// - Throws: `AdminError`, which says what the failed cluster runs now.
   public func run() async throws {
-    let plans = try await inOrder(contexts) {
+    let all = try await inOrder(contexts) {
       try await plan(ClusterClient($0, try session.clusterAccess($0)))
+    }
+    var plans: [Plan] = []
+    for plan in all {
+      if let same = plans.first(where: { $0.survey.isSameCluster(as: plan.survey) }) {
+        progress.step("\(plan.client.context): skipped, the same cluster as \(same.client.context)")
+      } else {
+        plans.append(plan)
+      }
     }
     if case .release(let images) = target, let release = try images.release() {
       for plan in plans { try await release.load(into: plan.client, progress) }
     }
     for plan in plans {
+      if let record = plan.record { try await plan.client.note(record) }
       switch target {
       case .release: try await upgrade(plan)
       case .previous: try await Rollout(plan.client, progress).restore(plan.next)
@@ -85,6 +98,7 @@ public struct ClusterUpgrade: Sendable {
   private func plan(_ client: ClusterClient) async throws -> Plan {
     let survey = ClusterSurvey(try await client.facts())
     if let problem = survey.upgradeProblems.first { throw client.refusal(problem) }
+    let record = try await identify(client, survey.facts)
     let running = try await client.revision()
     let saved = try await client.get(.secrets, Revision.secret).flatMap { Revision(saved: $0) }
     guard case .release(let images) = target else {
@@ -94,7 +108,7 @@ public struct ClusterUpgrade: Sendable {
             "it has no saved release",
             fix: "Only `starling upgrade` saves the release that it replaces."))
       }
-      return Plan(client: client, previous: running, next: saved)
+      return Plan(client: client, survey: survey, record: record, previous: running, next: saved)
     }
     if !force {
       if let risk = survey.upgradeRisks.first { throw client.refusal(risk) }
@@ -106,7 +120,41 @@ public struct ClusterUpgrade: Sendable {
     let isBegun =
       running.isMixed
       || (running.image == next.image && survey.facts.statefulSet?.isRolledOut != true)
-    return Plan(client: client, previous: isBegun ? saved ?? running : running, next: next)
+    return Plan(
+      client: client, survey: survey, record: record,
+      previous: isBegun ? saved ?? running : running, next: next)
+  }
+
+  /// Says which cluster a context leads to, if that is not the one which this machine installed through it.
+  ///
+  /// - Returns: the record that the cluster's Secret is to have.
+  private func identify(_ client: ClusterClient, _ facts: ClusterFacts) async throws
+    -> InstallRecord?
+  {
+    let found = try await session.presence(in: client, facts)
+    if let genesis = try session.genesis(), let set = found.clusterSet,
+      let name = found.identity.name,
+      let known = session.knownContexts(of: genesis).first(where: { $0.context == client.context }),
+      set.id != genesis.id || name != known.cluster
+    {
+      let change = "the context led to \(known.cluster), and now leads to \(name)"
+      guard set.id == genesis.id || force else {
+        throw client.refusal(
+          .init(
+            "\(change) of another ClusterSet, \(set.name) (\(set.id.short))",
+            fix:
+              "Check your kubeconfig. If you mean that cluster, name its ClusterSet's file with --config."
+          ))
+      }
+      progress.step("\(client.context): \(change)")
+    }
+    guard !found.identity.isCopy() else {
+      progress.step(
+        "\(client.context): warning: its peer's key was made in another cluster, which must not run any more"
+      )
+      return nil
+    }
+    return found.identity.keys.min().map { InstallRecord(uid: facts.uid, peer: $0) }
   }
 
   /// A peer that does not run cannot name versions, and an upgrade may be its cure.
@@ -146,7 +194,7 @@ extension ClusterClient {
     return Revision(live: live.flatMap { $0 })
   }
 
-  fileprivate func refusal(_ problem: InstallProblem) -> AdminError {
+  func refusal(_ problem: InstallProblem) -> AdminError {
     AdminError(.failed, "\(context): \(problem.what); nothing was changed", fix: "\(problem.fix)")
   }
 }

@@ -19,12 +19,15 @@ public struct InstallRequest: Hashable, Sendable {
   public var isEncrypted: Bool
   /// Whether a request goes from each cluster to each other one.
   public var isChecked: Bool
+  /// The words after `starling install`, for the commands that an error prints.
+  public var arguments: [String]
 
   public init(
     contexts: [String], clusters: [String] = [], clusterSet: String = "fleet",
     images: ImageSource = ImageSource(), storageClass: String? = nil,
     addresses: [String] = [], dns: String? = nil, slice: String = "default",
-    isDryRun: Bool = false, isEncrypted: Bool = true, isChecked: Bool = true
+    isDryRun: Bool = false, isEncrypted: Bool = true, isChecked: Bool = true,
+    arguments: [String] = []
   ) {
     self.contexts = contexts
     self.clusters = clusters
@@ -37,5 +40,6 @@ public struct InstallRequest: Hashable, Sendable {
     self.isDryRun = isDryRun
     self.isEncrypted = isEncrypted
     self.isChecked = isChecked
+    self.arguments = arguments
   }
 }

@@ -2,7 +2,6 @@ internal import API
 public import Admin
 internal import Base
 internal import Console
-internal import Host
 internal import Identity
 internal import Installer
 internal import Kubernetes
@@ -34,16 +33,18 @@ public struct Installation: Sendable {
 
   public mutating func run() async throws {
     let release = try request.images.release()
-    let sites = try await survey()
+    let (sites, found) = try await Preflight(session: session, request: request, progress: progress)
+      .run()
     if request.isDryRun { return try printObjects(sites) }
-    let genesis = try makeClusterSet(sites)
-    let member = try await reachableMember(sites, genesis)
+    let genesis = try makeClusterSet()
     // Asks for the passphrase before it changes anything.
     _ = try session.signingKey()
+    if let found { session = try await session.pinning(found) }
+    let member = found?.address
 
     let addresses = try await prepare(sites, genesis, release)
     try await start(sites, addresses, genesis, member)
-    let joined = try await join(sites, member)
+    let joined = try await join(sites, genesis, member)
     try await remember(joined, member)
     try await InstallCheck(
       session: session, request: request, progress: progress, sites: joined,
@@ -52,109 +53,9 @@ public struct Installation: Sendable {
     finish(genesis, joined)
   }
 
-  // MARK: - Before anything is changed
-
-  private func names() throws(AdminError) -> [(context: String, cluster: String)] {
-    guard request.clusters.count <= request.contexts.count else {
-      throw .usage(
-        "there are more names of clusters than contexts",
-        fix: "Give one --cluster for each --context.")
-    }
-    var out: [(String, String)] = []
-    for (index, context) in request.contexts.enumerated() {
-      let given = request.clusters.indices.contains(index) ? request.clusters[index] : nil
-      let name = given ?? ClusterName.suggested(for: context)
-      guard ClusterName.isAllowed(name) else {
-        throw .usage(
-          "\"\(name.isEmpty ? context : name)\" cannot name a cluster",
-          fix: "Give a DNS label with --cluster, in the order of the contexts.")
-      }
-      if let other = out.first(where: { $0.1 == name }) {
-        throw .usage(
-          "the contexts \(other.0) and \(context) both give the name \(name)",
-          fix: "Name the clusters with --cluster, in the order of the contexts.")
-      }
-      out.append((context, name))
-    }
-    return out
-  }
-
-  private func survey() async throws -> [Site] {
-    var clients: [(ClusterClient, String)] = []
-    var servers: [String: String] = [:]
-    for (context, cluster) in try names() {
-      let access = try session.clusterAccess(context)
-      if let other = servers.updateValue(context, forKey: access.server) {
-        throw AdminError.usage("the contexts \(other) and \(context) lead to the same cluster")
-      }
-      clients.append((ClusterClient(context, access), cluster))
-    }
-    let sites = try await inOrder(clients) { client, cluster in
-      let survey = ClusterSurvey(try await client.facts())
-      let status = survey.facts.statefulSet == nil ? nil : try await client.status()
-      return Site(client: client, cluster: cluster, survey: survey, status: status)
-    }
-    try check(sites)
-    for site in sites { progress.found(site) }
-    return sites
-  }
-
-  private func check(_ sites: [Site]) throws(AdminError) {
-    let dns = try adapter()
-    var found: [(Site, InstallProblem)] = []
-    for site in sites {
-      found += site.survey.problems(storageClass: request.storageClass, dns: dns).map { (site, $0) }
-      if let problem = try membershipProblem(site) { found.append((site, problem)) }
-    }
-    guard !found.isEmpty else { return }
-    let lines = found.map { site, problem in
-      "\(site.client.context): \(problem.what)\n  \(problem.fix)"
-    }
-    throw AdminError(
-      .failed, "\(lines: lines.joined(separator: "\n"))", fix: "Nothing was changed.")
-  }
-
-  private func adapter() throws(AdminError) -> ClusterDNSPlanner.Adapter? {
-    guard let text = request.dns else { return nil }
-    guard let adapter = ClusterDNSPlanner.Adapter(rawValue: text) else {
-      let names = ClusterDNSPlanner.Adapter.allCases.map(\.rawValue).joined(separator: ", ")
-      throw .usage("--dns \(text) is not known", fix: "Allowed: \(names).")
-    }
-    return adapter
-  }
-
-  /// A peer that takes part in something else.
-  private func membershipProblem(_ site: Site) throws(AdminError) -> InstallProblem? {
-    guard let status = site.status, let other = status.clusterSet else { return nil }
-    let uninstall = "starling uninstall --context \(site.client.context)"
-    guard let genesis = try session.genesis() else {
-      return InstallProblem(
-        "it is a member of the ClusterSet \(other.name) already, and this machine knows no ClusterSet",
-        fix:
-          "Use the machine that made it, or its context file (--config). To start again: \(uninstall)"
-      )
-    }
-    guard other.id == genesis.id else {
-      return InstallProblem(
-        "it is a member of another ClusterSet, \(other.name) (\(other.id.short))",
-        fix:
-          "Name that one's context file with --config, or take the cluster out first: \(uninstall)")
-    }
-    guard status.version == StarlingVersion.current else {
-      return InstallProblem(
-        "it runs release \(status.version)",
-        fix: "Run: starling upgrade --context \(site.client.context)")
-    }
-    guard status.cluster == site.cluster else {
-      return InstallProblem(
-        "it takes part as \(status.cluster) already", fix: "Give --cluster \(status.cluster).")
-    }
-    return nil
-  }
-
   // MARK: - The ClusterSet
 
-  private mutating func makeClusterSet(_ sites: [Site]) throws -> Genesis {
+  private mutating func makeClusterSet() throws -> Genesis {
     if let known = try session.genesis() {
       progress.step("ClusterSet \(known.name), which \(session.context.path) names")
       return known
@@ -167,25 +68,6 @@ public struct Installation: Sendable {
       throw AdminError(.failed, "\(made.genesisFile) is gone")
     }
     return genesis
-  }
-
-  /// A peer that takes part already: it knows the state that new ones have to learn.
-  private func reachableMember(_ sites: [Site], _ genesis: Genesis) async throws -> PeerAddress? {
-    let known = Set(session.knownClusters(of: genesis)).subtracting(sites.map(\.cluster))
-    let joined = sites.first(where: \.isJoined)?.address
-    guard !known.isEmpty else { return joined }
-    for address in session.memberAddresses(of: genesis) {
-      let answered = try? await session.withPeer(at: address) { client in
-        try await client.get("/v1/status", as: APIStatus.self)
-      }
-      if answered?.phase == .joined { return address }
-    }
-    if let joined { return joined }
-    throw AdminError(
-      .unreachable,
-      "the ClusterSet \(genesis.name) has clusters (\(known.sorted().joined(separator: ", "))), and no peer of "
-        + "them answers; nothing was changed",
-      fix: "Name one that does: --peer kubernetes:CONTEXT or https://HOST:7443.")
   }
 
   // MARK: - Objects
@@ -206,7 +88,7 @@ public struct Installation: Sendable {
   private func printObjects(_ sites: [Site]) throws {
     for site in sites {
       let options = site.survey.options(
-        cluster: site.cluster, addresses: request.addresses, dns: try adapter())
+        cluster: site.cluster, addresses: request.addresses, dns: try request.adapter())
       for object in try manifests(site).objects + [options] {
         session.print(
           "\(lines: "---\n# \(site.client.context)\n" + object.object.json.yaml)")
@@ -225,10 +107,17 @@ public struct Installation: Sendable {
   private func prepare(_ sites: [Site], _ genesis: Genesis, _ release: ReleaseFolder?) async throws
     -> [[String]]
   {
-    let dns = try adapter()
+    let dns = try request.adapter()
     return try await inOrder(sites) { site in
       let objects = try manifests(site).objects
-      try await site.client.apply(objects.filter { $0.type == .namespaces })
+      for home in objects where home.type == .namespaces {
+        if let found = site.survey.facts.namespace,
+          let mark = Ownership.borrowing(found, for: home.object)
+        {
+          try await site.client.patch(home.id, mark)
+        }
+        try await site.client.apply(home)
+      }
       try await release?.load(into: site.client, progress)
       let later: Set<ResourceType> = [.namespaces, .statefulSets]
       try await site.client.apply(objects.filter { !later.contains($0.type) })
@@ -283,7 +172,7 @@ public struct Installation: Sendable {
           try await client.get("/v1/genesis", as: APIGenesis.self).seeds
         }
       } else { [] }
-    let dns = try adapter()
+    let dns = try request.adapter()
     _ = try await inOrder(Array(sites.enumerated())) { index, site in
       let options = site.survey.options(
         cluster: site.cluster, addresses: addresses[index], dns: dns)
@@ -299,7 +188,7 @@ public struct Installation: Sendable {
       }
       try await site.client.apply(try manifests(site).objects.filter { $0.type == .statefulSets })
       // A peer reads its options when it starts.
-      if site.status != nil, old?.json["data"] != new.json["data"] {
+      if site.presence.status != nil, old?.json["data"] != new.json["data"] {
         try await site.client.delete(.pods, Site.pod)
       }
     }
@@ -315,20 +204,35 @@ public struct Installation: Sendable {
   }
 
   /// Admits the peers that wait, by the keys that they made.
-  private func join(_ sites: [Site], _ member: PeerAddress?) async throws -> [Site] {
+  private func join(_ sites: [Site], _ genesis: Genesis, _ member: PeerAddress?) async throws
+    -> [Site]
+  {
     let started = try await inOrder(sites) { site in
-      var site = site
-      site.status = try await site.client.status(
+      let status = try await site.client.status(
         [.waiting, .joined, .removed], within: Self.startLimit)
-      if let status = site.status {
-        progress.step(
-          "\(site.client.context): the peer runs, fingerprint \(status.key.fingerprint)")
-      }
+      progress.step("\(site.client.context): the peer runs, fingerprint \(status.key.fingerprint)")
+      var site = site
+      site.presence.status = status
+      site.presence.identity.name = status.cluster
+      site.presence.identity.keys.insert(status.key)
       return site
     }
     let waiting = started.filter { !$0.isJoined }
+    let roster = try await recheck(started, genesis, member)
+    for site in started {
+      guard let record = site.record else { continue }
+      try await site.client.note(record)
+    }
     guard !waiting.isEmpty else { return started }
-    let peers = waiting.compactMap { site in site.status.map { (site.cluster, $0.key) } }
+    for site in waiting {
+      let lost = site.claim(in: roster).lost
+      guard let member, !lost.isEmpty else { continue }
+      try await session.endPeers(lost, of: site.cluster, at: member)
+      progress.step("\(site.client.context): revoked the peer that the cluster has lost")
+    }
+    let peers = waiting.compactMap { site in
+      site.record.map { NewPeer(cluster: site.cluster, key: $0.peer, fields: $0.fields) }
+    }
     let signed = try await session.signAdmissions(of: peers, knownTo: member)
     let file = session.file(of: signed)
     _ = try await inOrder(waiting) { site in
@@ -340,13 +244,49 @@ public struct Installation: Sendable {
           fix: "Run the same command again.")
       }
     }
+    session.remember(peers, of: genesis)
+    for site in waiting where roster.invited.contains(site.cluster) {
+      guard let member else { continue }
+      try await endTokens(of: site.cluster, at: member)
+    }
     let joined = try await inOrder(started) { site in
       var site = site
-      site.status = try await site.client.status([.joined], within: Self.joinLimit)
+      site.presence.status = try await site.client.status([.joined], within: Self.joinLimit)
       return site
     }
     progress.step("joined: \(waiting.map(\.cluster).joined(separator: ", "))")
     return joined
+  }
+
+  /// Judges the names again by the keys of the peers that now run: another admin may have taken one meanwhile.
+  private func recheck(_ sites: [Site], _ genesis: Genesis, _ member: PeerAddress?) async throws
+    -> NameRoster
+  {
+    var roster = NameRoster()
+    if let member {
+      guard let found = await session.member(at: member, of: genesis, isPinned: true) else {
+        throw AdminError(
+          .unreachable, "\(member) no longer answers", fix: "Run the same command again.")
+      }
+      roster = found.roster
+    }
+    for site in sites where site.claim(in: roster).obstacle != nil {
+      throw AdminError(
+        .failed,
+        "\(site.client.context): its peer cannot have the name \(site.cluster); no peer was admitted",
+        fix: "Run the same command again: it says why, and how to go on.")
+    }
+    return roster
+  }
+
+  /// With an open token, such as that of `starling replace`, a second cluster could still join under the name.
+  private func endTokens(of cluster: String, at member: PeerAddress) async throws {
+    do {
+      try await session.sealTokens(of: cluster, at: member)
+      progress.step("sealed the join tokens of \(cluster), which needs none")
+    } catch let error as AdminError {
+      progress.step("warning: a join token of \(cluster) is still open: \(error.message)")
+    }
   }
 
   // MARK: - What this machine remembers
@@ -383,10 +323,16 @@ public struct Installation: Sendable {
     for (cluster, context) in session.knownContexts(of: genesis) where !own.contains(cluster) {
       guard let access = try? session.clusterAccess(context) else { continue }
       let client = ClusterClient(context, access)
-      guard let status = try? await client.status(), status.phase == .joined else { continue }
+      // The context may lead to another cluster by now.
+      guard let status = try? await client.status(), status.phase == .joined,
+        status.clusterSet?.id == genesis.id, status.cluster == cluster
+      else { continue }
+      let space = try await client.get(.namespaces, ObjectKey(name: CheckObjects.namespace))
+      guard space.map(Ownership.isApplied) ?? true else { continue }
       return [
         Site(
-          client: client, cluster: cluster, survey: ClusterSurvey(ClusterFacts()), status: status)
+          client: client, cluster: cluster, survey: ClusterSurvey(ClusterFacts()),
+          presence: Presence(uid: "", status: status))
       ]
     }
     return []

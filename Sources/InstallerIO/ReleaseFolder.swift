@@ -28,9 +28,9 @@ struct ReleaseFolder: Sendable {
     }
   }
 
-  /// Imports the images on every ready node. The namespace of the peers has to exist.
+  /// Imports the images on every ready Linux node. The namespace of the peers has to exist.
   func load(into client: ClusterClient, _ progress: InstallProgress) async throws {
-    let nodes = try await client.list(.nodes).filter(\.isReady)
+    let nodes = try await client.list(.nodes, labels: "kubernetes.io/os=linux").filter(\.isReady)
     for start in stride(from: 0, to: nodes.count, by: Self.batch) {
       _ = try await inOrder(Array(nodes[start...].prefix(Self.batch))) { node in
         guard let pod = ImageLoaderPod.pod(on: node) else {
@@ -41,7 +41,7 @@ struct ReleaseFolder: Sendable {
         do {
           try await load(with: pod, on: node.name, client)
         } catch {
-          try? await client.delete(.pods, pod.id.key)
+          _ = try? await client.delete(.pods, pod.id.key)
           throw error
         }
         try await client.delete(.pods, pod.id.key)

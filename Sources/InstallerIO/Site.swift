@@ -13,13 +13,21 @@ struct Site: Sendable {
   /// Its name in the ClusterSet.
   var cluster: String
   var survey: ClusterSurvey
-  /// What its peer says, where one runs already.
-  var status: APIStatus?
+  var presence: Presence
 
   static let pod = ObjectKey(namespace: ClusterSurvey.namespace, name: "starling-0")
 
   var address: PeerAddress { .kubernetes(context: client.context) }
-  var isJoined: Bool { status?.phase == .joined }
+  var isJoined: Bool { presence.status?.phase == .joined }
+
+  /// Of the peer that runs.
+  var record: InstallRecord? {
+    presence.status.map { InstallRecord(uid: presence.identity.uid, peer: $0.key) }
+  }
+
+  func claim(in roster: NameRoster) -> NameClaim {
+    NameClaim(of: presence.identity, to: cluster, in: roster)
+  }
 }
 
 extension ClusterClient {

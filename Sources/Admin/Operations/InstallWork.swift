@@ -6,6 +6,20 @@ package import Kubernetes
 package import Replication
 internal import Slices
 
+/// A peer that `starling install` admits.
+package struct NewPeer: Sendable {
+  package var cluster: String
+  package var key: PublicKey
+  /// Are set in the register `cluster/<c>`, whose other fields stay.
+  package var fields: [String: Value]
+
+  package init(cluster: String, key: PublicKey, fields: [String: Value]) {
+    self.cluster = cluster
+    self.key = key
+    self.fields = fields
+  }
+}
+
 /// What `starling install` and `starling uninstall` need of an admin's session.
 extension AdminSession {
   package func clusterAccess(_ context: String) throws(AdminError) -> ClusterAccess {
@@ -13,11 +27,6 @@ extension AdminSession {
   }
 
   // MARK: - What this machine knows
-
-  /// Clusters whose peers this machine has admitted or seen.
-  package func knownClusters(of genesis: Genesis) -> [String] {
-    KnownPeers(context, of: genesis.id).entries.map(\.cluster)
-  }
 
   package func knownContexts(of genesis: Genesis) -> [(cluster: String, context: String)] {
     KnownContexts(context, of: genesis.id).entries
@@ -30,34 +39,67 @@ extension AdminSession {
     return (named.map { [$0] } ?? []) + others.filter { $0 != named }
   }
 
-  /// Commands ask the first of these clusters from now on, where they asked none before.
+  /// Commands ask the first of these clusters from now on, where they asked none before or its context has changed.
   package func remember(
     contexts: [(cluster: String, context: String)]
   ) throws(AdminError) {
     guard let genesis = try genesis(), let first = contexts.first else { return }
     let file = KnownContexts(context, of: genesis.id)
-    let others = file.entries.filter { old in !contexts.contains { $0.cluster == old.cluster } }
-    try file.save(others + contexts)
-    guard context.peer == nil else { return }
-    var context = context
-    context.peer = PeerAddress.kubernetes(context: first.context).description
-    try context.save()
+    let before = file.entries
+    let others = before.filter { old in
+      !contexts.contains { $0.cluster == old.cluster || $0.context == old.context }
+    }
+    let after = others + contexts
+    try file.save(after)
+    guard context.peer == nil || (isAsked(among: before) && !isAsked(among: after)) else { return }
+    try ask(first.context)
+  }
+
+  /// Notes admitted peers at once, so that their names count as taken also if the install is cut off.
+  package func remember(_ peers: [NewPeer], of genesis: Genesis) {
+    let file = KnownPeers(context, of: genesis.id)
+    let known = file.entries
+    let new = peers.map { KnownPeers.Entry(cluster: $0.cluster, key: $0.key) }
+    file.save(known + new.filter { !known.contains($0) })
   }
 
   /// Takes a cluster out of what this machine knows.
   package func forget(_ cluster: String) throws(AdminError) {
     guard let genesis = try genesis() else { return }
-    let file = KnownContexts(context, of: genesis.id)
-    let gone = file.entries.filter { $0.cluster == cluster }.map {
-      PeerAddress.kubernetes(context: $0.context).description
-    }
-    let rest = file.entries.filter { $0.cluster != cluster }
-    try file.save(rest)
     let peers = KnownPeers(context, of: genesis.id)
     peers.save(peers.entries.filter { $0.cluster != cluster })
-    guard let peer = context.peer, gone.contains(peer) else { return }
+    try keepContexts(of: genesis) { $0.cluster != cluster }
+  }
+
+  /// Takes out peers whose cluster's name stays, and the context that led to them. The last context stays, because it may
+  /// lead to a member in another kubeconfig.
+  package func forget(peers keys: Set<PublicKey>, in gone: String) throws(AdminError) {
+    guard let genesis = try genesis() else { return }
+    let peers = KnownPeers(context, of: genesis.id)
+    peers.save(peers.entries.filter { !keys.contains($0.key) })
+    guard knownContexts(of: genesis).contains(where: { $0.context != gone }) else { return }
+    try keepContexts(of: genesis) { $0.context != gone }
+  }
+
+  private func keepContexts(
+    of genesis: Genesis, where isKept: ((cluster: String, context: String)) -> Bool
+  ) throws(AdminError) {
+    let file = KnownContexts(context, of: genesis.id)
+    let before = file.entries
+    let after = before.filter(isKept)
+    guard after.count < before.count else { return }
+    try file.save(after)
+    if isAsked(among: before), !isAsked(among: after) { try ask(after.first?.context) }
+  }
+
+  /// Whether commands ask the peer of one of these contexts.
+  private func isAsked(among entries: [(cluster: String, context: String)]) -> Bool {
+    entries.contains { PeerAddress.kubernetes(context: $0.context).description == context.peer }
+  }
+
+  private func ask(_ name: String?) throws(AdminError) {
     var context = context
-    context.peer = rest.first.map { PeerAddress.kubernetes(context: $0.context).description }
+    context.peer = name.map { PeerAddress.kubernetes(context: $0).description }
     try context.save()
   }
 
@@ -67,7 +109,7 @@ extension AdminSession {
   ///
   /// - Returns: what a peer needs to judge it, in order.
   package func signAdmissions(
-    of peers: [(cluster: String, key: PublicKey)], knownTo member: PeerAddress?
+    of peers: [NewPeer], knownTo member: PeerAddress?
   ) async throws -> [Changeset] {
     guard let member else {
       guard let genesis = try genesis() else {
@@ -91,7 +133,7 @@ extension AdminSession {
   }
 
   private func admissions(
-    of peers: [(cluster: String, key: PublicKey)], _ state: SigningState, _ choice: GrantChoice
+    of peers: [NewPeer], _ state: SigningState, _ choice: GrantChoice
   ) throws(AdminError) -> [Changeset] {
     guard choice.threshold == 1 else {
       let command = "starling admit \(peers[0].cluster) \(peers[0].key.hex) --out FILE"
@@ -104,14 +146,17 @@ extension AdminSession {
     }
     var state = state
     var out: [Changeset] = []
-    for (cluster, key) in peers {
-      let path = SlicePath.cluster(cluster).text
-      let isKnown = state.snapshot.table.value(path) != nil
+    for peer in peers {
+      let path = SlicePath.cluster(peer.cluster).text
+      var fields = peer.fields
+      for field in state.snapshot.table.value(path)?.fields ?? [] where fields[field.name] == nil {
+        fields[field.name] = field.value
+      }
       var builder = try state.builder(choice, signer: try signingKey().signer, now: now)
       let changeset = try builder.changeset(
-        writes: isKnown ? [] : [RegisterWrite(path: path, value: .map(fields: [:]))],
-        grant: Grant(subject: key, capabilities: [.own(cluster)]),
-        message: "admit a peer of \(cluster)", after: state.snapshot)
+        writes: [RegisterWrite(path: path, value: .map(fields: fields))],
+        grant: Grant(subject: peer.key, capabilities: [.own(peer.cluster)]),
+        message: "admit a peer of \(peer.cluster)", after: state.snapshot)
       state.snapshot.include(changeset)
       out.append(changeset)
     }
@@ -210,6 +255,42 @@ extension AdminSession {
       _ = try await Delivery(self, wait: wait, showsProgress: false)
         .send(changesets, outbox: state.outbox, to: client)
       return slices
+    }
+  }
+
+  /// Revokes some of a cluster's peers. The cluster keeps its other peers and its slices.
+  package func endPeers(
+    _ keys: Set<PublicKey>, of cluster: String, at address: PeerAddress
+  ) async throws {
+    try await end(at: address, message: "remove a peer of \(cluster)") {
+      ClusterRemoval.end(peers: keys, of: cluster, $0)
+    }
+  }
+
+  /// Ends a cluster's open join tokens, and keeps the peers that joined with them.
+  package func sealTokens(of cluster: String, at address: PeerAddress) async throws {
+    try await end(at: address, message: "seal the join tokens of \(cluster)") { grants in
+      Enrolments.open(in: grants).filter { $0.cluster == cluster }.map(\.seal)
+    }
+  }
+
+  private func end(
+    at address: PeerAddress, message: String, _ choose: ([APIGrant]) -> [Floor]
+  ) async throws {
+    try await withPeer(at: address) { client in
+      let state = try await signingState(client)
+      let floors = choose(state.grants)
+      guard !floors.isEmpty else { return }
+      let needs = floors.map {
+        NeededRight.floor(on: $0.grant, by: Set(state.chain(of: $0.grant) + [state.clusterSet]))
+      }
+      let key = try signingKey()
+      let choice = try state.choice(for: key.publicKey, needs: [.hold(.admit)] + needs, now: now)
+      try Delivery.check(choice)
+      var builder = try state.builder(choice, signer: key.signer, now: now)
+      let changeset = try builder.changeset(floors: floors, message: message, after: state.snapshot)
+      _ = try await Delivery(self, showsProgress: false)
+        .send([changeset], outbox: state.outbox, to: client)
     }
   }
 

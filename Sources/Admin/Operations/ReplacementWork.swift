@@ -2,6 +2,8 @@ internal import API
 internal import Base
 internal import Console
 internal import Identity
+internal import Replication
+internal import Wire
 
 /// `starling replace`.
 extension AdminSession {
@@ -12,7 +14,7 @@ extension AdminSession {
     _ request: TokenRequest, isConfirmed: Bool
   ) async throws -> MadeToken {
     try request.check()
-    return try await withPeer { client in
+    return try await withPeer(at: try await peer(outside: request.cluster)) { client in
       let members = try await client.get("/v1/members", as: [APIMember].self)
       let old = members.filter { $0.cluster == request.cluster }
       guard !old.isEmpty else {
@@ -36,7 +38,27 @@ extension AdminSession {
         try confirm(
           "A peer of \(request.cluster) is alive. Remove it?", isConfirmed: isConfirmed)
       }
-      return try await makeToken(request, with: client)
+      let made = try await makeToken(request, with: client)
+      let known = KnownPeers(context, of: made.token.genesis.id)
+      known.save(known.entries.filter { $0.cluster != request.cluster })
+      if !knownContexts(of: made.token.genesis).isEmpty {
+        note("`starling install --context CONTEXT --cluster \(request.cluster)` needs no token")
+      }
+      return made
     }
+  }
+
+  /// The usual peer may be the one that is replaced. Unless a flag names it, another remembered one then stands in.
+  private func peer(outside cluster: String) async throws -> PeerAddress {
+    guard try namedByFlag() == nil, let genesis = try genesis(), !knownContexts(of: genesis).isEmpty
+    else { return try peerAddress() }
+    _ = try signingKey()
+    for address in memberAddresses(of: genesis) {
+      let status = try? await withPeer(at: address) { client in
+        try await client.get("/v1/status", as: APIStatus.self)
+      }
+      if let status, status.phase == .joined, status.cluster != cluster { return address }
+    }
+    return try peerAddress()
   }
 }

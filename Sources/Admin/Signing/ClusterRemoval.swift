@@ -54,6 +54,17 @@ public struct ClusterRemoval: Hashable, Sendable {
       .map(\.seal)
   }
 
+  /// Ends some of a cluster's peers, with all that they wrote. What they replaced of its other peers' writes returns.
+  static func end(peers: Set<PublicKey>, of cluster: String, _ grants: [APIGrant]) -> [Floor] {
+    let own = grants.filter { grant in
+      (grant.state == .valid || grant.state == .expired)
+        && grant.capabilities.contains(.own(cluster)) && grant.subject.map(peers.contains) == true
+    }
+    return own.sorted { $0.id < $1.id }.map { Floor(grant: $0.id, time: .max, keep: []) }
+      + Enrolments.open(in: grants).filter { $0.token.subject.map(peers.contains) == true }
+      .map(\.seal)
+  }
+
   /// - Parameter chain: the grants above one.
   func needs(chain: (Digest) -> Set<Digest>) -> [NeededRight] {
     [.hold(.admit)] + slices.map { .hold(.slice($0)) }

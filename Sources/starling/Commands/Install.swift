@@ -10,6 +10,9 @@ struct Install: AsyncParsableCommand {
       or joins the one in your context file, and sends a test request between all clusters. After a failure, \
       run the same command again.
 
+      A cluster is known by the UID of its namespace kube-system. A name that another cluster has is refused: \
+      give another with --cluster, or free it with `starling replace`.
+
       Example:
         starling install --context eu --context us
         starling install --context third                 # later: a third cluster
@@ -26,7 +29,7 @@ struct Install: AsyncParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "The cluster's name in the ClusterSet, in the order of the contexts. Default: from the context's name.",
+      "The cluster's name in the ClusterSet, in the order of the contexts. Default: the one that it has, else from the context's name.",
       valueName: "name"))
   var cluster: [String] = []
 
@@ -83,7 +86,8 @@ struct Install: AsyncParsableCommand {
       InstallRequest(
         contexts: context, clusters: cluster, clusterSet: name, images: images.source,
         storageClass: storageClass, addresses: address, dns: dns, slice: slice, isDryRun: dryRun,
-        isEncrypted: !noPassphrase, isChecked: !noCheck))
+        isEncrypted: !noPassphrase, isChecked: !noCheck,
+        arguments: Array(CommandLine.arguments.drop { $0 != "install" }.dropFirst())))
     try await installation.run()
   }
 }
@@ -92,8 +96,9 @@ struct Uninstall: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Remove Starling from a Kubernetes cluster.",
     discussion: """
-      Removes the cluster from its slices and the ClusterSet, and restores its DNS, nodes and namespaces. It also \
-      deletes the CRDs that `starling install` created, with their objects. It keeps your keys.
+      Removes the cluster from its slices and the ClusterSet, and restores its DNS, nodes and namespaces. If \
+      another cluster has the same name, it revokes only this cluster's peers. It keeps your keys and the \
+      objects of others, and with them the namespace or the CRDs of the MCS API that they need.
 
       Example:
         starling uninstall --context us

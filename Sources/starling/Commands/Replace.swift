@@ -15,6 +15,10 @@ struct Replace: AsyncParsableCommand {
       Example, on your machine, then beside the new peer:
         starling replace eu-1 > eu-1.token
         starling join @eu-1.token
+
+      In Kubernetes, `starling install` needs no token:
+        starling replace eu-1
+        starling install --context eu --cluster eu-1
       """)
 
   @Argument(help: "The cluster's name.", completion: .names(.clusters))

@@ -21,7 +21,9 @@ struct Upgrade: AsyncParsableCommand {
   @Flag(help: "Restore the release that the last upgrade replaced.")
   var rollback = false
 
-  @Flag(help: "Ignore the versions of other clusters, edited policies and lost tunnels.")
+  @Flag(
+    help:
+      "Ignore the versions of other clusters, edited policies, lost tunnels and a changed context.")
   var force = false
 
   @OptionGroup var images: ImageOptions
