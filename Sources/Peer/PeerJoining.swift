@@ -129,12 +129,13 @@ extension Peer {
     return .joinRefused(token: token.id, reason: reason)
   }
 
-  /// What a new peer needs first: the changesets that admit it, then those that admit this peer.
+  /// What a new peer needs first: the changesets that admit it, then those that admit this peer and its sponsor.
   private func admission(of key: PublicKey, to cluster: String) -> [Changeset] {
     guard let grant = state.ownGrant(of: key, for: cluster) else { return [] }
     let own = (state.chain(of: grant) + [grant]).compactMap { state.changeset($0) }
-    let ids = Set(own.map(\.id))
-    let others = introduction(to: crypto.nodeID(of: key)).filter { !ids.contains($0.id) }
+    var ids = Set(own.map(\.id))
+    let others = [key, own.last?.author ?? key].flatMap { introduction(to: crypto.nodeID(of: $0)) }
+      .filter { ids.insert($0.id).inserted }
     return Array((own + others).prefix(PeerMessage.introductionLimit))
   }
 

@@ -154,9 +154,11 @@ extension Peer {
     follow(.track(digest, members: members, until: until), now: now, effects: &effects)
   }
 
-  /// A peer that may not be admitted identifies itself; its input is judged like any changeset, and
-  /// answered by what proves this peer's own admission, and that of the cluster which it joins: the token
+  /// A peer that may not be admitted identifies itself; its input is judged like any changeset. If that shows its admission,
+  /// it is answered by what proves this peer's own, and that of the cluster which it joins: the token
   /// of a cluster's later peers leaves out what all others know.
+  ///
+  /// Any other sender gets no changeset. A joining peer verifies its sponsor by the answer to its signed request.
   mutating func meet(
     _ changesets: [Changeset], on connection: ConnectionID, isAnswer: Bool, now: Now,
     effects: inout [Effect]
@@ -172,11 +174,20 @@ extension Peer {
     followState(now: now, effects: &effects)
     if let refused = verdicts.first(where: { $0.outcome.isWorthReporting }) {
       effects.append(.answer(connection, .refused(refused.outcome.sentence)))
-    } else {
-      let newcomer = changesets.compactMap(\.grant).map { crypto.nodeID(of: $0.subject) }
-        .first { admitted[$0] != nil }
+    } else if let newcomer = changesets.compactMap({ peer(admittedBy: $0) }).first {
       effects.append(.answer(connection, .introduce(introduction(to: newcomer))))
     }
+  }
+
+  /// Returns the other peer that this changeset admits now. A token's grant names its sponsor, and admits nobody.
+  private func peer(admittedBy changeset: Changeset) -> NodeID? {
+    guard changeset.grant != nil, let held = state.grant(changeset.id), held.isLive, !held.isClosed,
+      held.grant.subject != configuration.signer.publicKey
+    else { return nil }
+    for case .own(let cluster) in held.grant.capabilities where state.isAdmitted(cluster) {
+      return crypto.nodeID(of: held.grant.subject)
+    }
+    return nil
   }
 
   /// Returns the changesets that prove this peer's admission to a peer that holds only the genesis. If `node` is a

@@ -3,6 +3,7 @@
 import contextlib
 import pathlib
 import shutil
+import struct
 import time
 import unittest
 
@@ -57,6 +58,20 @@ class Strangers(unittest.TestCase):
             for seconds in (3, 4, 5):
                 self.apply(f"{seconds}s")
             self.assertEqual({m["state"] for m in self.b.api("/v1/members")}, {"alive"})
+
+    def test_an_empty_introduction_gets_no_changeset(self):
+        # Answers come in order, so the refusal of the second frame follows all that the first one gets.
+        request = block(1, bytes(32)) + block(2, bytes(32)) + block(3, bytes(64))
+        frames = [introduction(b""), block(1, block(31, request))]
+        received = b""
+        with self.stranger.context.wrap_socket(self.stranger.connect(2)) as stream:
+            stream.settimeout(60)
+            for frame in frames:
+                stream.sendall(struct.pack(">IB", len(frame), 0) + frame)
+            while len(received) < 5 or len(received) < 5 + struct.unpack(">I", received[:4])[0]:
+                received += stream.recv(1 << 16) or self.fail("the peer closed the connection")
+        self.assertIn(b"does not know the token", received)
+        self.assertLess(len(received), 100)
 
     def test_a_cluster_joins_while_silent_connections_fill_the_port(self):
         held = {host: [] for host in range(2, 10)}

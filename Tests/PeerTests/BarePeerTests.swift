@@ -281,7 +281,7 @@ struct BarePeer {
     #expect(records(answering: [grant]) == own.union(["cluster/c3", "cluster/c3/info"]))
     let admin = bare.set.byRoot(
       grant: Grant(subject: SimulatedCrypto.signer(78).publicKey, capabilities: [.slice("*")]))
-    #expect(records(answering: [admin]) == own)
+    #expect(records(answering: [admin]).isEmpty)
     // As any client may make it up.
     let forged = bare.set.signed(
       by: later, under: grant.id,

@@ -320,6 +320,13 @@ private final class JoinWorld {
     #expect(world.hasJoined(new))
   }
 
+  @Test func aPeerThatJoinsThroughAnotherKnowsItsSponsor() {
+    let world = JoinWorld()
+    let new = world.joining(100)
+    world.ask(world.relay, from: new)
+    #expect(world.hasJoined(new) && world.peers[new]?.admitted[world.sponsor] != nil)
+  }
+
   /// Every member knows the token's grant, but only its holder has the key.
   @Test func theTokensIDAloneIsWorthNothing() {
     let world = JoinWorld()
