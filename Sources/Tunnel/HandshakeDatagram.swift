@@ -102,12 +102,18 @@ struct LinkKeys: Sendable {
     receiveTag = derive("tag", remote, local, 8).reduce(0) { $0 << 8 | UInt64($1) }
   }
 
+  var tag: LinkTag { LinkTag(value: receiveTag, key: receiveKey) }
+
+  static func attemptKey(_ linkKey: [UInt8], salt: [UInt8], _ crypto: TunnelCrypto) -> [UInt8] {
+    crypto.derive(linkKey, salt, info, 32)
+  }
+
   func sendKey(salt: [UInt8], _ crypto: TunnelCrypto) -> [UInt8] {
-    crypto.derive(sendKey, salt, Self.info, 32)
+    Self.attemptKey(sendKey, salt: salt, crypto)
   }
 
   func receiveKey(salt: [UInt8], _ crypto: TunnelCrypto) -> [UInt8] {
-    crypto.derive(receiveKey, salt, Self.info, 32)
+    Self.attemptKey(receiveKey, salt: salt, crypto)
   }
 
   private static let info = Array("starling-tunnel-v1 attempt".utf8)

@@ -29,8 +29,7 @@ public struct ReceiveTable: Sendable {
   private var sessions: [Session] = []
   private var epochs: [Epoch] = []
   private var windows: [ReplayWindow] = []
-  /// Tags of handshake datagrams that belong to a link, sorted.
-  private var tags: [UInt64] = []
+  private var tags = LinkTags()
   /// Sorted by address.
   private var relays: [RelayEntry] = []
   /// Counters indexed by the link's number.
@@ -96,8 +95,16 @@ public struct ReceiveTable: Sendable {
 
   private mutating func admitHandshake(_ packet: UnsafeRawBufferPointer) -> Admission {
     guard let tag = HandshakeDatagram.tag(of: packet) else { return stray(.malformed) }
-    guard isKnown(tag) else { return stray(.unknownLink) }
+    guard tags.index(of: tag) != nil else { return stray(.unknownLink) }
     return .handshake
+  }
+
+  /// Decides on a handshake datagram whose source is above its rate. It passes if its seal is its link's, so forgeries from
+  /// a gateway's address or site delay none of its handshakes. A forgery costs one key derivation and one check.
+  public mutating func admitAuthentic(
+    _ packet: UnsafeRawBufferPointer, now: Instant, crypto: TunnelCrypto
+  ) -> Bool {
+    tags.admit(packet, now: now, crypto: crypto)
   }
 
   public enum Acceptance: Sendable {
@@ -235,16 +242,6 @@ public struct ReceiveTable: Sendable {
     return false
   }
 
-  private func isKnown(_ tag: UInt64) -> Bool {
-    var (low, high) = (0, tags.count)
-    while low < high {
-      let middle = (low + high) / 2
-      if tags[middle] == tag { return true }
-      if tags[middle] < tag { low = middle + 1 } else { high = middle }
-    }
-    return false
-  }
-
   // MARK: What the control path decides
 
   /// Ciphers that the gateway must have room for.
@@ -255,8 +252,8 @@ public struct ReceiveTable: Sendable {
     services.replace(table, origin: origin)
   }
 
-  public mutating func setTags(_ tags: [UInt64]) {
-    self.tags = tags.sorted()
+  public mutating func setTags(_ tags: [LinkTag]) {
+    self.tags.replace(by: tags)
   }
 
   public mutating func setRelays(_ relays: [RelayEntry]) {

@@ -24,6 +24,8 @@ struct StreamPath: Sendable {
 
   /// The last UDP address that the link used.
   var home: IPEndpoint?
+  /// The address of the last stream that was cut. A session without a `home` keeps it as its target meanwhile.
+  var closedPlace: IPEndpoint?
   /// The stream was cut while it was in use: the next one is used as soon as it is open.
   var resumes = false
   /// When the active session lost its stream: nothing is known of the address that it uses since.
@@ -111,6 +113,11 @@ struct StreamPath: Sendable {
   /// The far side sends through the stream: it stays, even if this side uses another path.
   mutating func heard(_ now: Instant, _ timing: TunnelTiming) {
     if closesAt != nil { closesAt = now + timing.streamLinger }
+  }
+
+  /// The call that `tick` asked for was not made.
+  mutating func postpone(until time: Instant) {
+    (phase, dialAt) = (.closed, time)
   }
 
   mutating func opened(at place: IPEndpoint, _ now: Instant) {

@@ -28,7 +28,9 @@ extension TunnelControl {
         addLink(config, now, &effects)
       }
     }
-    effects.append(.tags(tags.keys.sorted()))
+    let clusters = Set(wanted.keys.map(\.cluster))
+    budgets = budgets.filter { clusters.contains($0.key) || !$0.value.isIdle(now: now) }
+    effects.append(.tags(links.compactMap { $0?.keys.tag }))
     effects.append(.relays(relayEntries))
     tickLinks(now, &effects)
   }
@@ -152,7 +154,10 @@ extension TunnelControl {
       tickStream(number, now, &effects)
       guard let link = links[number] else { continue }
       if link.initiating == nil {
-        if now >= link.nextAttempt, needsHandshake(link, now) { initiate(number, now, &effects) }
+        guard now >= link.nextAttempt, needsHandshake(link, now) else { continue }
+        initiate(number, now, &effects)
+        // Without a UDP address the attempt needs its stream at once.
+        if link.config.endpoints.isEmpty { tickStream(number, now, &effects) }
       } else if link.initiating?.phase == .hello, !needsHandshake(link, now) {
         abandon(\.initiating, number, &effects)
       }
@@ -202,12 +207,13 @@ extension TunnelControl {
     links[number]?.initiating = handshake
   }
 
-  /// To every endpoint, and after a while through relays: the first that answers is used.
+  /// To every endpoint that the budget allows, and after a while through relays: the first that answers is used.
   private mutating func sayHello(
     _ handshake: inout Handshake, _ number: Int, _ link: Link, _ now: Instant,
     _ effects: inout [TunnelEffect]
   ) {
-    var targets = link.config.endpoints.map { TunnelTarget.address($0) }
+    let places = admitDatagrams(to: link.config.endpoints, of: link, now)
+    var targets = places.map { TunnelTarget.address($0) }
     if let stream = streamTarget(link, now) { targets.append(stream) }
     let isRelayed = session(link.active)?.target.relay != nil
     if needsSession(link, now), isRelayed || now >= handshake.startedAt + timing.relayAfter {
@@ -216,7 +222,7 @@ extension TunnelControl {
     for target in targets {
       effects.append(.send(handshake.seal(.hello, keys: link.keys, crypto: crypto), to: target))
     }
-    handshake.hellos += 1
+    if !targets.isEmpty { handshake.hellos += 1 }
     handshake.helloAt = now + jittered(handshake.helloInterval)
     handshake.helloInterval = min(handshake.helloInterval * 2, timing.helloIntervalMost)
   }

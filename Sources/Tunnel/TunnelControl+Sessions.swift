@@ -72,7 +72,10 @@ extension TunnelControl {
     _ session: Session, _ now: Instant, _ effects: inout [TunnelEffect]
   ) {
     sessions[session.id.slot]?.confirmed = true
-    if let place = session.target.endpoint { heard(session, from: place, now, &effects) }
+    if let place = session.target.endpoint {
+      heard(session, from: place, now, &effects)
+      noteAnswer(from: .udp(place), link: session.link, now)
+    }
     guard let link = links[session.link] else { return }
     let alive = self.session(link.active)?.liveness.alive ?? false
     sessions[session.id.slot]?.liveness.begin(now, alive: alive)
@@ -209,7 +212,11 @@ extension TunnelControl {
       return
     }
     guard let probe = sessions[id.slot]?.liveness.tick(now) else { return }
-    if let number = probe.probe {
+    let isMute = hasLostAddress(session, now)
+    if let number = probe.probe, !isMute {
+      if session.liveness.alive, let place = session.target.endpoint {
+        noteAnswer(from: .udp(place), link: session.link, now)
+      }
       effects.append(.sendMessage(id, SessionMessage.probe(number: number).encoded))
       if !session.confirmed { sessions[id.slot]?.liveness.hurry(now) }
     }
@@ -223,6 +230,7 @@ extension TunnelControl {
     var actions: [EpochMachine.Action] = []
     sessions[id.slot]?.epochs.tick(
       now, probeTimeout: session.liveness.probeTimeout, crypto: crypto, actions: &actions)
+    if isMute { actions.removeAll { if case .send = $0 { true } else { false } } }
     apply(actions, id, &effects)
     let path = sessions[id.slot]?.path.tick(
       now, probeTimeout: session.liveness.probeTimeout,

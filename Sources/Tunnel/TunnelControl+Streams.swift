@@ -17,6 +17,8 @@ extension TunnelControl {
       if session(link.active) == nil, link.initiating?.phase == .hello {
         links[number]?.initiating?.helloAt = now
       }
+    case .answered(let address, let id):
+      if let number = numbers[id] { noteAnswer(from: .tcp(address), link: number, now) }
     case .closed(let place):
       streamPlaces.remove(place)
       trustedStreams.remove(place)
@@ -46,7 +48,10 @@ extension TunnelControl {
       return
     }
     links[number]?.stream.lost(now, isOwn: isOwn)
-    guard let home = link.stream.home ?? link.config.endpoints.first else { return }
+    links[number]?.stream.closedPlace = place
+    // Probes and data go only where the far side has answered: it may have published another host's address.
+    let answered = link.config.endpoints.first { hasAnswered($0, link: number, now) }
+    guard let home = link.stream.home ?? answered else { return }
     retarget(session.id, to: home, now, &effects)
   }
 
@@ -107,7 +112,14 @@ extension TunnelControl {
     guard let link = links[number] else { return }
     let need = need(link, now)
     switch links[number]?.stream.tick(need, now, timing) {
-    case .dial: effects.append(.dial(link.config.id, link.config.streams))
+    case .dial:
+      let addresses = admitCalls(of: link, now)
+      if addresses.isEmpty {
+        let next = now + jittered(timing.streamRetry)
+        links[number]?.stream.postpone(until: next)
+      } else {
+        effects.append(.dial(link.config.id, addresses))
+      }
     case .hangUp: effects.append(.hangUp(link.config.id))
     case nil: break
     }
@@ -175,11 +187,16 @@ extension TunnelControl {
   ) {
     guard let session = session(id) else { return }
     if streamPlaces.contains(place) {
-      if !isStream(session.target) { links[session.link]?.stream.home = session.target.endpoint }
+      if !isStream(session.target),
+        session.target.endpoint != links[session.link]?.stream.closedPlace
+      {
+        links[session.link]?.stream.home = session.target.endpoint
+      }
       links[session.link]?.stream.leftUDP(now, timing)
     } else {
       links[session.link]?.stream.returnedToUDP(now)
     }
+    noteAnswer(from: .udp(place), link: session.link, now)
     retarget(id, to: place, now, &effects)
   }
 
@@ -199,8 +216,8 @@ extension TunnelControl {
     guard let link = links[number], let session = session(link.active), isStream(session.target),
       link.stream.testAt <= now
     else { return }
-    let places = places(link)
-    links[number]?.stream.test(places, now, timing, crypto)
+    let admitted = admitDatagrams(to: places(link), of: link, now)
+    links[number]?.stream.test(admitted, now, timing, crypto)
     for test in links[number]?.stream.tests ?? [] {
       effects.append(
         .challenge(

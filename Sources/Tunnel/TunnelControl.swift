@@ -34,6 +34,8 @@ public struct TunnelControl: Sendable {
   var trustedStreams: Set<IPEndpoint> = []
   /// Links whose packets travel in one.
   var streaming: Set<LinkID> = []
+  /// By cluster. A budget outlives the cluster's links.
+  var budgets: [String: AddressBudget<Destination>] = [:]
   /// By link, the facts from which the last report was made.
   private var reported: [LinkFacts?] = []
 
@@ -347,7 +349,11 @@ public struct TunnelControl: Sendable {
     }
     var out = TunnelStatus(link.config.id, state: connecting ? .connecting : .waiting)
     out.endpoint = (session?.target ?? link.initiating?.target)?.endpoint
-    if out.endpoint.map(streamPlaces.contains) == true { out.stream = TunnelStream() }
+    if out.endpoint.map(streamPlaces.contains) == true {
+      out.stream = TunnelStream()
+    } else if let closed = link.stream.closedPlace, out.endpoint == closed {
+      out.endpoint = link.config.endpoints.first
+    }
     (out.handshakes, out.failedHandshakes) = (link.handshakes, link.failedHandshakes)
     (out.rekeys, out.lastError) = (link.rekeys, error)
     guard let session else { return out }

@@ -33,6 +33,8 @@ public enum StreamChange: Hashable, Sendable {
   /// Datagrams to this address travel in a stream from now on, and those of the stream come from there.
   /// With the link that it was dialled for; `nil`: the far side dialled it.
   case opened(at: IPEndpoint, LinkID?)
+  /// A gateway has answered the link's call to this address.
+  case answered(IPEndpoint, LinkID)
   case closed(at: IPEndpoint)
   /// No stream to this link's far side could be opened.
   case failed(LinkID)
@@ -53,7 +55,7 @@ public enum TunnelEffect: Hashable, Sendable {
   /// The session that carries a link's traffic, and that of others who are relayed.
   case active(link: Int, SessionID?)
   /// The tags that handshake datagrams may carry.
-  case tags([UInt64])
+  case tags([LinkTag])
   /// A link's figures start from zero.
   case openLink(Int, LinkID)
   case open(SessionOpening)

@@ -47,6 +47,8 @@ public enum TunnelLimits {
   /// Handshake datagrams of one site cost cryptography, so they have a rate; answers to inner packets have one for each
   /// pair of addresses.
   static let unverified = TokenBucket.Limit(200, burst: 400)
+  /// Authentic handshake datagrams of one link that pass although their site is above its rate.
+  static let authentic = TokenBucket.Limit(20, burst: 64)
   /// Payload of the segments that packets are cut into or merged from: below this a 64 KiB packet
   /// would be thousands of them.
   public static let leastSegment = 32

@@ -39,7 +39,6 @@ public final class Gateway: Sendable {
     receive = ReceivePlane(
       port: port, inbox: inbox, stop: stopEvent, transmit: transmit, seed: Self.seed())
     streams = try StreamCarrier(port, stop: stopEvent)
-    receive.state.withLock { [streams] in $0.streamAddress = streams.address }
     let trust = TrustBook()
     self.trust = trust
     let control = TunnelControl(

@@ -8,8 +8,6 @@ internal import Tunnel
 struct ReceiveState: ~Copyable {
   var table = ReceiveTable()
   private var limiter: SourceLimiter
-  /// Of the sockets that stand for TLS streams, which bound handshakes by their own sources.
-  var streamAddress: IPAddress?
   /// Beside the table, by its cipher index.
   var ciphers = PacketCiphers(encrypts: false)
   /// By device number.
@@ -196,9 +194,11 @@ struct ReceiveState: ~Copyable {
   ) {
     // For relayed ones too: the relay answers for its prefix.
     guard let source = TunnelPort.endpoint(origin.receiver.source(origin.message)) else { return }
-    guard source.address == streamAddress || limiter.admit(source.address, now: origin.now) else {
-      return table.count(.rateLimited)
-    }
+    guard
+      limiter.admit(source.address, now: origin.now)
+        || table.admitAuthentic(
+          UnsafeRawBufferPointer(datagram), now: origin.now, crypto: TunnelOpenSSL.crypto)
+    else { return table.count(.rateLimited) }
     inputs.append(
       .datagram(
         Array(datagram), from: origin.relay.map { .relay(link: $0) } ?? .address(source)))

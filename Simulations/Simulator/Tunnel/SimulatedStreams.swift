@@ -93,6 +93,7 @@ extension SimulatedNetwork {
     streams.open.append(
       SimulatedStreams.Stream(ends: [call.caller, callee], places: places, link: call.link))
     gateways[callee].handle(.stream(.opened(at: places[1], nil)), time)
+    gateways[call.caller].handle(.stream(.answered(Self.streamEndpoint(callee), call.link)), time)
     gateways[call.caller].handle(.stream(.opened(at: places[0], call.link)), time)
   }
 

@@ -96,9 +96,7 @@ final class CarriedStream {
   }
 
   /// Does what can be done now. Gives why the stream has to end, if so.
-  func advance(
-    _ buffers: StreamBuffers, _ now: Instant, admits: (_ handshakeFrom: IPAddress) -> Bool
-  ) -> String? {
+  func advance(_ buffers: StreamBuffers, _ now: Instant) -> String? {
     while true {
       switch phase {
       case .connecting:
@@ -141,7 +139,7 @@ final class CarriedStream {
         // Who dialled speaks first, as with HTTPS.
         if link != nil { out += DatagramFrame.greeting }
       case .greeting, .open:
-        let reason = receive(buffers, now, admits)
+        let reason = receive(buffers, now)
         buffers.deliver(through: local)
         return reason ?? transmit(buffers, now)
       }
@@ -164,12 +162,10 @@ final class CarriedStream {
     return nil
   }
 
-  private func receive(
-    _ buffers: StreamBuffers, _ now: Instant, _ admits: (IPAddress) -> Bool
-  ) -> String? {
+  private func receive(_ buffers: StreamBuffers, _ now: Instant) -> String? {
     for _ in 0..<Self.turn {
       let wasOpen = isOpen
-      if let reason = cut(buffers, admits) { return reason }
+      if let reason = cut(buffers) { return reason }
       // The gateway is to know the stream's address before any datagram comes from there.
       guard wasOpen == isOpen, let (count, step) = tls?.read(buffers.records) else { return nil }
       guard count > 0 else {
@@ -180,19 +176,17 @@ final class CarriedStream {
       lastUsed = now
       reader.append(UnsafeRawBufferPointer(rebasing: buffers.records[..<count]))
     }
-    return cut(buffers, admits)
+    return cut(buffers)
   }
 
   /// Delivers complete datagrams, up to a greeting.
-  private func cut(_ buffers: StreamBuffers, _ admits: (IPAddress) -> Bool) -> String? {
+  private func cut(_ buffers: StreamBuffers) -> String? {
     while true {
       switch reader.next() {
       case .wait: return nil
       case .greeting: return begin()
       case .nonsense: return link == nil ? refuse() : "the server at that address is not a gateway"
       case .datagram(let place):
-        let isHandshake = PacketHeader.kind(of: reader.bytes[place.lowerBound]) == .handshake
-        guard !isHandshake || admits(remote.address) else { continue }
         reader.bytes.withUnsafeBytes {
           buffers.add(UnsafeRawBufferPointer(rebasing: $0[place]), through: local)
         }

@@ -35,14 +35,12 @@ package final class StreamCarrier: Sendable {
   private let stop: WakeEvent
   /// The gateway's UDP port as local sockets reach it.
   private let gateway: starling_endpoint
-  /// Of all sockets that stand for streams.
-  let address: IPAddress
 
   init(_ port: TunnelPort, stop: WakeEvent) throws(GatewayError) {
     wake = try WakeEvent()
     self.stop = stop
     let isBound = port.local.address.bytes.contains { $0 != 0 }
-    address = isBound ? port.local.address : IPAddress(v4: 0x7f00_0001)
+    let address = isBound ? port.local.address : IPAddress(v4: 0x7f00_0001)
     gateway = Self.raw(IPEndpoint(address, port: port.local.port))
   }
 

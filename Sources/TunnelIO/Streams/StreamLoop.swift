@@ -32,8 +32,6 @@ final class StreamLoop {
   private var strangers = ConnectionTable(
     .init(strangers: 128, perStranger: 32, members: 0, perMember: 0))
   private var accepted: ConnectionTable.ID = 0
-  private var limiter = SourceLimiter.tunnel(
-    secret: TunnelOpenSSL.random(8).reduce(0) { $0 << 8 | UInt64($1) })
   /// Reported troubles and their times: each is reported once an hour at most.
   private var told: [String: Instant] = [:]
   var proxy: HTTPProxy?
@@ -115,7 +113,7 @@ final class StreamLoop {
   /// Sends what waits, and says goodbye on every stream.
   func end() {
     for stream in streams {
-      _ = stream.advance(buffers, SystemClock.instant) { _ in false }
+      _ = stream.advance(buffers, SystemClock.instant)
       stream.close()
     }
     streams = []
@@ -132,17 +130,14 @@ final class StreamLoop {
 
   private func advance(_ stream: CarriedStream, _ now: Instant) {
     let wasOpen = stream.isOpen
-    // Streams that were dialled lead to one gateway each, which is as good as its UDP address.
-    let admits: (IPAddress) -> Bool = { [self] address in
-      stream.link != nil || limiter.admit(address, now: now)
-    }
-    if let reason = stream.advance(buffers, now, admits: admits) { return end(stream, reason) }
+    if let reason = stream.advance(buffers, now) { return end(stream, reason) }
     if !wasOpen, let place = stream.place {
       if let link = stream.link {
         // The first one is used.
         calls[link] = nil
         for other in streams where other.link == link && other !== stream { end(other, nil) }
         stream.deadline = nil
+        report(.change(.answered(stream.remote, link)))
       }
       report(.change(.opened(at: place, stream.link)))
       return advance(stream, now)
