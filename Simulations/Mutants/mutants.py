@@ -296,8 +296,8 @@ MUTANTS = [
     ),
     (
         "controller: an old state denies names", CONTROLLER,
-        "isComplete: isConfirmed))",
-        "isComplete: MUTANT || isConfirmed))",
+        "isComplete: isConfirmed,",
+        "isComplete: MUTANT || isConfirmed,",
     ),
     (
         "controller: endpoints get no packet rules", CONTROLLER,

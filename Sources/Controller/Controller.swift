@@ -33,6 +33,8 @@ public struct Controller: Sendable {
   /// Whether another cluster has confirmed the state since the start. Until then it may be an old one, so the name
   /// server denies no name.
   public var isConfirmed = true
+  /// This cluster's addresses, which no import may have. A change takes effect with the next `follow`.
+  public var networks = LocalNetworks()
   /// The packet rules of the previous process on a standalone machine.
   public var inherited = InheritedRules()
   /// Clusters whose tunnel answers, by slice.
@@ -43,10 +45,12 @@ public struct Controller: Sendable {
   private var capacities: [String: CapacityTracker] = [:]
   /// Round trips in microseconds, by cluster. They follow only large changes, so that the nearest cluster does not flap.
   private var roundTrips: [String: Int] = [:]
-  /// The time at which `reach` comes to another result by itself, in milliseconds since 1970.
+  /// The time at which a pass comes to another result by itself, in milliseconds since 1970.
   public private(set) var nextMilliseconds: UInt64?
   /// Of the view since names were made; `nil`: everything may have changed.
   private var change: ViewChange?
+  /// When `cluster/<c>/claims` was written last, in milliseconds since 1970.
+  private var claimsWrittenAt: UInt64?
 
   public init(_ configuration: Configuration, allocators: [String: AddressAllocator] = [:]) {
     self.configuration = configuration
@@ -65,6 +69,7 @@ public struct Controller: Sendable {
   public mutating func follow(
     _ paths: [String]?, from source: some RegisterSource
   ) -> ViewChange? {
+    view.importer = Importer(cluster: cluster, networks: networks)
     guard let paths else {
       view.rebuild(from: source)
       change = nil
@@ -158,6 +163,7 @@ public struct Controller: Sendable {
         observed: source, now: milliseconds)
       if !local.isComplete { exports.writes.removeAll { $0.value == nil } }
     }
+    if let write = claimsWrite(source, now: milliseconds) { exports.writes.append(write) }
     let (gateway, waiting) = GatewayReconciler.desired(view, cluster: cluster)
     var decision = Decision(
       names: table(local), gatewayWrites: gatewayWrites(local, now: milliseconds),
@@ -166,6 +172,25 @@ public struct Controller: Sendable {
     // A Kubernetes cluster that is alone in its slices runs no gateway.
     if local.replicas?.isEmpty == false { findUnready(&decision, now: milliseconds) }
     return decision
+  }
+
+  /// Other clusters cause these writes, so they have a pace: they must not use up this cluster's quota.
+  private static let claimsIntervalMilliseconds: UInt64 = 10_000
+
+  private mutating func claimsWrite(
+    _ source: some RegisterSource, now milliseconds: UInt64
+  ) -> RegisterWrite? {
+    guard isConfirmed, let write = view.claimsWrite(observed: source) else { return nil }
+    // A clock that was set back delays nothing.
+    if let last = claimsWrittenAt, last <= milliseconds,
+      milliseconds - last < Self.claimsIntervalMilliseconds
+    {
+      let next = last + Self.claimsIntervalMilliseconds
+      nextMilliseconds = min(nextMilliseconds ?? next, next)
+      return nil
+    }
+    claimsWrittenAt = milliseconds
+    return write
   }
 
   /// How long a cluster may take to publish its gateway. One that has none is not waited for.
@@ -226,7 +251,7 @@ public struct Controller: Sendable {
       .init(
         cluster: cluster, zones: configuration.zones, sources: sources,
         changed: local.readdressed, clients: clients, servers: configuration.servers,
-        isComplete: isConfirmed))
+        isComplete: isConfirmed, withheld: local.withheld))
   }
 
   /// What others have to know of this cluster's gateways. A cluster whose gateways can only be reached through others

@@ -21,6 +21,8 @@ public struct LocalCluster: Sendable {
   /// Services whose `serviceAddresses` or `reached` changed since the last pass.
   public var readdressed: Set<ServiceName> = []
   public var clients = Clients.workloads
+  /// Slices whose ranges lead into this cluster's own networks, not into tunnels: they have no names here.
+  public var withheld: Set<String> = []
 
   /// The clients that can resolve the names of a slice.
   public enum Clients: Hashable, Sendable {

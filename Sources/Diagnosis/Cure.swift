@@ -52,6 +52,8 @@ struct Cure {
     case .namespaceNotInSlice: "Add the namespace to the slice."
     case .exportRefused: "Correct the export, or the slice's `exports`."
     case .exportConflict: "Give the service the same definition in all clusters."
+    case .endpointOverlap:
+      "Correct the clusters' `ranges`. If they share the network, give both the same label `network`."
     case .noReadyEndpoints: "Check the readiness of its Pods, or `ready` in the services file."
     case .endpointUnreachable:
       "Start the application, or correct its address and `targetPort` in the services file."

@@ -35,6 +35,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case namespaceNotInSlice = "NamespaceNotInSlice"
   case exportRefused = "ExportRefused"
   case exportConflict = "ExportConflict"
+  case endpointOverlap = "EndpointOverlap"
   case noReadyEndpoints = "NoReadyEndpoints"
   case endpointUnreachable = "EndpointUnreachable"
   case servicesFileInvalid = "ServicesFileInvalid"
@@ -88,7 +89,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   var namesServices: Bool {
     [
       .namespaceNotInSlice, .exportRefused, .exportConflict, .noReadyEndpoints,
-      .endpointUnreachable, .servicesFileInvalid, .objectRefused,
+      .endpointOverlap, .endpointUnreachable, .servicesFileInvalid, .objectRefused,
     ].contains(self)
   }
 }

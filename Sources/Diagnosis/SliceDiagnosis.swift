@@ -70,6 +70,9 @@ public enum SliceDiagnosis {
             isConflict ? .exportConflict : .exportRefused, problem.path, problem.message,
             slice: slice.name))
       }
+      for problem in slice.problems where problem.reason == .endpointOverlap {
+        out.append(Finding(.endpointOverlap, problem.path, problem.message, slice: slice.name))
+      }
       for service in slice.services
       where service.export(of: cluster) != nil
         && !service.exports.contains(where: { $0.endpoints.contains(where: \.ready) })

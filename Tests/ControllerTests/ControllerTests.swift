@@ -305,11 +305,11 @@ import Testing
     try publish("b", "172.20.0.0/16")
     try publish("c", "172.16.0.0/12")
     world.controller.follow(["cluster/b/info", "cluster/c/info"], from: world.registers)
-    #expect(endpoints(of: "c") == ["172.20.0.1", "172.21.0.1"])
-    // What b claims shuts out no other cluster.
+    #expect(endpoints(of: "c") == ["172.21.0.1"])
+    // What b claims later shuts out no other cluster.
     try publish("b", "172.16.0.0/12")
     world.controller.follow(["cluster/b/info"], from: world.registers)
-    #expect(endpoints(of: "c") == ["172.20.0.1", "172.21.0.1"])
+    #expect(endpoints(of: "c") == ["172.21.0.1"])
     try publish("c", "0.0.0.0/0")
     world.controller.follow(["cluster/c/info"], from: world.registers)
     #expect(endpoints(of: "c").isEmpty)

@@ -56,6 +56,43 @@ import Testing
     #expect(try answerCount("db.shop.amber.slice.local") == 1)
   }
 
+  private mutating func publish(_ cluster: String, pods: String) throws {
+    let ranges = ClusterRanges(pods: [try #require(IPPrefix(pods))])
+    let path = "cluster/\(cluster)/info"
+    world.set(path, ClusterInfo(certificateAuthority: [], peers: [], ranges: ranges).value)
+    world.controller.follow([path], from: world.registers)
+  }
+
+  @Test mutating func noNameLeadsIntoTheImporter() throws {
+    world = try .init(overlay: .none)
+    let endpoints = ["10.96.0.1", "10.120.0.1"].compactMap { IPAddress($0) }
+    let shard = ExportShard(endpoints: endpoints.map { ServiceEndpoint(address: $0) })
+    world.set("slice/blue/export/b/shop/db/0", shard.value, in: .slice("blue"))
+    try publish("b", pods: "10.96.0.0/11")
+    world.controller.follow(nil, from: world.registers)
+    world.controller.reach(heard: ["a", "b"], tunnels: [:], now: 2000)
+    #expect(try answerCount("db.shop.svc.slice.local") == 2)
+    world.controller.networks.services = [try #require(IPPrefix("10.96.0.0/12"))]
+    world.controller.follow([], from: world.registers)
+    #expect(try answerCount("db.shop.svc.slice.local") == 1)
+    #expect(try answerCount("10-96-0-1.b.db.shop.svc.slice.local") == 0)
+    #expect(try answerCount("10-120-0-1.b.db.shop.svc.slice.local") == 1)
+  }
+
+  @Test mutating func claimsThatComeAndGoCauseFewWrites() throws {
+    world = try .init(overlay: .none)
+    try publish("c", pods: "10.3.0.0/16")
+    var writes = 0
+    for step in 0..<100 as Range<UInt64> {
+      try publish("b", pods: step % 3 == 0 ? "10.3.0.0/16" : "10.2.0.0/16")
+      let decided = world.pass(now: 2000 + step * 300).exportWrites
+      writes += decided.count { $0.path == "cluster/a/claims" }
+      world.apply(decided)
+      world.controller.follow(decided.map(\.path), from: world.registers)
+    }
+    #expect((2...3).contains(writes))
+  }
+
   @Test mutating func aLaterExportCannotTakeAGeneratedPortName() throws {
     try export("web", from: "b", ports: [ServicePort(port: 80)])
     try export("web", from: "c", ports: [ServicePort(name: "p80-tcp", port: 81)])

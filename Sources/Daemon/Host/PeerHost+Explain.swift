@@ -15,8 +15,9 @@ extension PeerHost {
     switch subject {
     case .slice(let name):
       // The platform's view can be one pass older than the change that the admin asks about.
+      let importer = local.view.importer
       local.view = try await examiner.engine.read {
-        ClustersetView(StateRegisters(state: $0.state))
+        ClustersetView(StateRegisters(state: $0.state), importer: importer)
       }
       return APIExplanation(Explanation(slice: name, in: local))
     case .tunnel(let text):

@@ -14,9 +14,10 @@ extension PeerHost {
   public func slices() async throws -> [APISlice] {
     let engine = try joinedEngine()
     let reachable = current?.platform?.reachableClusters
+    let importer = current?.platform?.view?.importer
     return try await engine.read { peer in
       let source = StateRegisters(state: peer.state)
-      let view = ClustersetView(source)
+      let view = ClustersetView(source, importer: importer)
       return view.slices.values.sorted { $0.name < $1.name }.map { slice in
         APISlice(
           slice, peer: peer, source: source,
@@ -39,8 +40,9 @@ extension PeerHost {
     let zones = engine.identity.genesis.zones
     let reachability = platform?.reachability
     let refusals = await platform?.refusals() ?? []
+    let importer = platform?.view?.importer
     let services = try await engine.read { peer in
-      let view = ClustersetView(StateRegisters(state: peer.state))
+      let view = ClustersetView(StateRegisters(state: peer.state), importer: importer)
       let byMembership = Reachability(
         local: cluster, reachable: peer.heardClusters(now: SystemClock.instant),
         drained: view.drained)

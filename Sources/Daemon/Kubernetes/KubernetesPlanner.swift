@@ -107,6 +107,11 @@ actor KubernetesPlanner {
   /// First half of a pass: the view, what others should know, and names.
   func publish(_ input: Input) -> Publication {
     registers.apply(input.registers)
+    if let objects = input.objects,
+      hasMissed || input.changed?.contains(where: ClusterNetworks.depend) ?? true
+    {
+      controller.networks = ClusterNetworks.local(objects)
+    }
     let change = controller.follow(input.paths, from: registers)
     if let objects = input.objects {
       let isWhole = input.changed == nil || hasMissed

@@ -10,6 +10,8 @@ internal import Standalone
 /// Keeps what slices need on a standalone host beside their devices and packet rules: routes and filters that stop their
 /// packets from leaving outside a tunnel, and forwarding for guests. `docs/footprint.md` lists it all.
 actor HostKeeper {
+  /// Whether an earlier process has left something on this host.
+  let hadSlices: Bool
   private let path: String
   private let logger: Logger
   /// As the file has it.
@@ -33,7 +35,9 @@ actor HostKeeper {
     path = "\(dataDirectory)/host.json"
     self.logger = logger
     let saved = try? JSON(parsing: Files.read(path, limit: 1 << 20).bytes)
-    record = HostRecord(saved ?? .null, boot: HostKernel.boot)
+    let record = HostRecord(saved ?? .null, boot: HostKernel.boot)
+    self.record = record
+    hadSlices = !record.isEmpty
     forwarding = Forwarding(ours: record.switches)
   }
 

@@ -14,6 +14,8 @@ struct StandalonePass: Sendable {
   var services = LocalServices()
   /// Registers that changed since the last pass; `nil`: all are new.
   var changed: [String]?
+  /// See `LocalCluster.withheld`.
+  var withheld: Set<String> = []
 
   struct Outcome: Sendable {
     var decision: Controller.Decision
@@ -53,6 +55,7 @@ struct StandalonePass: Sendable {
     var local = LocalCluster(services: services)
     local.gateways = gateways
     local.clients = clients
+    local.withheld = withheld
     if !gateways.isEmpty { local.replicas = Set(gateways.map(\.replica)) }
     let decision = controller.reconcile(local, from: registers, now: now.wallMilliseconds)
     return Outcome(

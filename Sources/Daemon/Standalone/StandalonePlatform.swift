@@ -32,6 +32,7 @@ final class StandalonePlatform: Platform {
   private let loop: any EventLoop
   private let gateways: StandaloneGateways
   private let host: HostKeeper
+  private let rules: PacketRules
   let dns: DNSServer
   private let state: Mutex<State>
 
@@ -40,18 +41,12 @@ final class StandalonePlatform: Platform {
     var file: ServicesFile?
     /// The file's current errors.
     var fileProblems: [LocatedError] = []
-    var rules = RuleLoader()
-    /// How the kernel lists them, as long as no other program changes them.
-    var listing: String?
-    var areRulesLost = false
     var failing = FailedSlices()
     /// By slice, why no gateway serves it.
     var gatewayRefusals: [String: String] = [:]
-    /// By slice, why the host loaded no packet rules at all.
-    var loadFailures: [String: String] = [:]
     var allocations = ""
-    /// The host's addresses at the last pass: they decide which workloads are guests.
-    var addresses: Set<IPAddress> = []
+    /// As the last pass saw them.
+    var surroundings: Surroundings?
     var latest: StandalonePass.Outcome?
     var isDirty = false
     var isRunning = false
@@ -64,6 +59,13 @@ final class StandalonePlatform: Platform {
     /// When the last pass ended.
     var looked = Instant.zero
     var timers: [RepeatedTask] = []
+  }
+
+  /// What a pass depends on in the host's network.
+  private struct Surroundings: Equatable {
+    var addresses = HostNetworks.own()
+    var attached = HostNetworks.attached()
+    var routers = HostNetworks.routers()
   }
 
   /// How often the services file is looked at.
@@ -87,7 +89,9 @@ final class StandalonePlatform: Platform {
     self.loop = loop
     self.logger = logger
     host = HostKeeper(dataDirectory: configuration.dataDir, logger: logger)
-    dns = DNSServer(on: loop, registry: registry, setting: "standalone.dns.listen")
+    rules = PacketRules(
+      planFile: configuration.gateway.planFiles.first, hasLeftovers: host.hadSlices, logger: logger)
+    dns = DNSServer(on: loop, registry: registry, setting: "standalone.dns.listen", logger: logger)
     state = Mutex(
       State(
         pass: StandalonePass(
@@ -106,7 +110,7 @@ final class StandalonePlatform: Platform {
     state.withLock {
       $0.pass.controller.allocators = allocators
       if configuration.standalone.dnsClients == "all" { $0.pass.clients = .all }
-      $0.pass.controller.inherited = savedRules()
+      $0.pass.controller.inherited = rules.inherited
       $0.file = configuration.standalone.services.map(ServicesFile.init)
       $0.pass.services = $0.file?.remembered(in: store) ?? LocalServices()
     }
@@ -146,9 +150,7 @@ final class StandalonePlatform: Platform {
     // Gateways of their own carry traffic on meanwhile.
     let isAlone = configuration.gateway.planFiles.isEmpty
     await host.stop(endsTunnels: isAlone)
-    if isAlone, state.withLock({ !$0.rules.inForce.isEmpty }) {
-      _ = try? await CommandRunner.run("nft", ["-f", "-"], input: NodeRules.removal)
-    }
+    if isAlone { await rules.remove() }
   }
 
   var view: ClustersetView? { state.withLock { $0.latest?.view } }
@@ -225,11 +227,13 @@ final class StandalonePlatform: Platform {
   /// Follows what no event tells of.
   private func check() async {
     engine.publish(networks: HostNetworks.networks())
-    let addresses = HostNetworks.own()
-    if state.withLock({ $0.addresses != addresses }) { wake() }
+    let surroundings = Surroundings()
+    if state.withLock({ $0.surroundings != surroundings }) { wake() }
     await dns.followAddresses()
     await host.check()
-    await checkRules()
+    guard await rules.areLost() else { return }
+    logger.warning("another program changed the packet rules; restoring them")
+    wake()
   }
 
   private func reportInForce() {
@@ -287,6 +291,9 @@ final class StandalonePlatform: Platform {
 
   private func pass() async {
     let (published, reachable) = (gateways.published, gateways.reachable)
+    let around = Surroundings()
+    let networks = LocalNetworks(addresses: around.addresses, attached: around.attached)
+    state.withLock { ($0.pass.controller.networks, $0.surroundings) = (networks, around) }
     let read = try? await engine.read { peer in
       self.state.withLock {
         $0.pass.run(peer, gateways: published, tunnels: reachable, now: SystemClock.now)
@@ -295,10 +302,14 @@ final class StandalonePlatform: Platform {
     guard var outcome = read.flatMap({ $0 }) else { return }
     keepAllocations()
     var gateway = outcome.decision.gateway
-    var refusals = gateway.leaveReachable(HostNetworks.routers())
-    let addresses = HostNetworks.own()
+    var refusals = gateway.leaveReachable(around.routers)
+    let withheld = Set(refusals.keys)
+    // The names of this outcome were made with another set.
+    guard state.withLock({ exchange(&$0.pass.withheld, with: withheld) }) == withheld else {
+      return wake()
+    }
     outcome.needs = HostNeeds(
-      outcome.rules, own: addresses, unserved: Set(refusals.keys), isConfirmed: outcome.isConfirmed)
+      outcome.rules, own: around.addresses, unserved: withheld, isConfirmed: outcome.isConfirmed)
     outcome.rules.removeAll { refusals[$0.slice] != nil }
     refusals.merge(
       gateways.apply(gateway, outcome.view, outcome.needs, isConfirmed: outcome.isConfirmed)
@@ -309,7 +320,7 @@ final class StandalonePlatform: Platform {
     let known = state.withLock { $0.latest?.decision.refusals ?? [] }
     if outcome.decision.refusals != known { log(outcome.decision.refusals, besides: Set(known)) }
     let starts = state.withLock { state -> Bool in
-      (state.gatewayRefusals, state.addresses) = (refusals, addresses)
+      state.gatewayRefusals = refusals
       (state.latest, state.looked) = (outcome, SystemClock.now.instant)
       state.unsettled = outcome
       guard !state.isSettling else { return false }
@@ -340,14 +351,10 @@ final class StandalonePlatform: Platform {
 
   /// Settles outcomes until the newest is done.
   private func settle() async {
-    var isListingOld = false
     while let outcome = nextUnsettled() {
-      if await loadRules(outcome.rules) {
-        saveRules()
-        isListingOld = true
-      }
+      let isLoaded = await rules.load(outcome.rules)
       let failure = await host.keep(outcome.needs)
-      if failure != nil { wakeAgain() }
+      if !isLoaded || failure != nil { wakeAgain() }
       reportFailures(host: outcome.rules.reduce(into: [:]) { $0[$1.slice] = failure })
       dns.serve(outcome.decision.names)
       // Others learn of endpoints when this side is ready for them.
@@ -360,11 +367,7 @@ final class StandalonePlatform: Platform {
         )
       }
       reportInForce()
-      guard isListingOld, state.withLock({ $0.unsettled == nil }) else { continue }
-      let listing = await listRules()
-      // Without a listing the rules are gone already, and the next check has to differ.
-      state.withLock { $0.listing = $0.rules.inForce.isEmpty ? nil : listing ?? "" }
-      isListingOld = false
+      if state.withLock({ $0.unsettled == nil }) { await rules.remember() }
     }
   }
 
@@ -393,93 +396,14 @@ final class StandalonePlatform: Platform {
     }
   }
 
-  // MARK: Node
-
   /// What failed for a reason of this machine may work in a moment.
   private func wakeAgain() {
     loop.scheduleTask(in: .seconds(1)) { [weak self] in self?.wake() }
   }
 
-  /// Beside the plan of a gateway process, which outlives the peer and keeps its slices too; `nil` without one.
-  private var rulesPath: String? { configuration.gateway.planFiles.first.map { $0 + ".rules" } }
-
-  private func savedRules() -> InheritedRules {
-    let content = rulesPath.flatMap { try? Files.read($0, limit: JSONLimits.page.bytes) }
-    return InheritedRules(saved: (try? JSON(parsing: content?.bytes ?? [], limits: .page)) ?? .null)
-  }
-
-  private func saveRules() {
-    guard let rulesPath else { return }
-    let loaded = state.withLock { Array($0.rules.inForce.values) }
-    do {
-      try Files.replace(rulesPath, with: InheritedRules.saved(loaded).bytes)
-    } catch {
-      logger.error("cannot save packet rules for a restart", metadata: ["error": "\(error.reason)"])
-    }
-  }
-
-  /// - Returns: whether the kernel has other rules now.
-  private func loadRules(_ slices: [NodeSlice]) async -> Bool {
-    // Plans are settled one after the other: nothing else changes it meanwhile.
-    let (before, areLost) = state.withLock { state in
-      defer { state.areRulesLost = false }
-      return (state.rules, state.areRulesLost)
-    }
-    var rules = before
-    if areLost { rules.forget() }
-    let known = rules.inForce
-    var failures: [String: String] = [:]
-    do throws(CommandError) {
-      try await rules.load(slices) { action, script throws(CommandError) in
-        let arguments = action == .check ? ["-c", "-f", "-"] : ["-f", "-"]
-        try await CommandRunner.run("nft", arguments, input: script)
-      }
-    } catch {
-      logger.error("cannot load packet rules", metadata: ["error": "\(error)"])
-      for slice in rules.lagging(behind: slices) { failures[slice] = "\(error)" }
-      wakeAgain()
-    }
-    for (slice, refusal) in rules.refused where before.refused[slice] != refusal {
-      logger.error(
-        "slice not served", metadata: ["slice": "\(slice)", "reason": "\(refusal.reason)"])
-    }
-    state.withLock { ($0.rules, $0.loadFailures) = (rules, failures) }
-    return rules.inForce != known
-  }
-
-  /// Asks for a pass where the kernel has other rules than those that the last one left.
-  private func checkRules() async {
-    let expected = state.withLock { $0.isSettling ? nil : $0.listing }
-    guard let expected else { return }
-    guard await listRules() != expected else { return }
-    let areLost = state.withLock { state in
-      // A plan that was settled in the meantime has changed them itself.
-      state.areRulesLost = !state.isSettling && state.listing == expected
-      return state.areRulesLost
-    }
-    guard areLost else { return }
-    logger.warning("another program changed the packet rules; restoring them")
-    wake()
-  }
-
-  /// Without counters and without the elements of sets.
-  private func listRules() async -> String? {
-    let isFiltered = state.withLock { $0.rules.inForce.values.contains { $0.access != nil } }
-    var out = ""
-    for table in [NodeRules.table] + (isFiltered ? ["inet \(AccessScript.table)"] : []) {
-      guard
-        let text = try? await CommandRunner.run(
-          "nft", ["--stateless", "--terse", "list table \(table)"])
-      else { return nil }
-      out += text
-    }
-    return out
-  }
-
   private func reportFailures(host: [String: String]) {
+    let rules = rules.failures.merging(host) { rules, _ in rules }
     state.withLock { state in
-      let rules = state.loadFailures.merging(state.rules.refused.mapValues(\.reason)) { $1 }
-        .merging(host) { rules, _ in rules }
       let failing = state.gatewayRefusals.merging(rules) { "\($0); \($1)" }
       state.failing.report(failing, to: engine)
     }

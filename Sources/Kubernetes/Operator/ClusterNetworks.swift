@@ -1,5 +1,5 @@
 public import Base
-internal import Slices
+public import Slices
 
 /// The networks that a cluster uses itself, as its objects show them.
 public enum ClusterNetworks {
@@ -15,6 +15,20 @@ public enum ClusterNetworks {
   /// Returns the ranges of Services and Pods, and the API servers' addresses.
   public static func exact(_ objects: ClusterObjects) -> [IPPrefix] {
     podRanges(objects) + serviceRanges(objects) + serverAddresses(objects)
+  }
+
+  /// Returns the addresses that lead into this cluster, so that no import may have them.
+  public static func local(_ objects: ClusterObjects) -> LocalNetworks {
+    let nodes = objects.all(.nodes).flatMap { $0.status["addresses"]?.array ?? [] }
+    let servers = objects[apiServers]?.json["endpoints"]?.array ?? []
+    var texts: [JSON] = nodes.compactMap { $0["address"] }
+    for server in servers { texts += server["addresses"]?.array ?? [] }
+    let found: [IPAddress] = texts.compactMap { $0.string.flatMap { IPAddress($0) } }
+    var out = LocalNetworks(addresses: Set(found))
+    out.hasEveryNode = objects.isComplete(.nodes)
+    out.services = serviceRanges(objects).sorted()
+    out.pods = podRanges(objects).sorted()
+    return out
   }
 
   /// Returns the value of `ClusterRanges.hosts`. The ranges are widened, so that few cover a large cluster.

@@ -16,12 +16,14 @@ public struct DNSReconciler: Sendable {
     public var servers: [IPAddress]
     /// Whether the view is complete. If `false`, the view may lack services that exist.
     public var isComplete: Bool
+    /// Slices that have no names here.
+    public var withheld: Set<String>
 
     public init(
       cluster: String, zones: [String] = [NamingTable.slicesZone],
       sources: [String: NameSources], changed: Set<ServiceName> = [],
       clients: ClientViews = ClientViews(), servers: [IPAddress] = [],
-      isComplete: Bool = true
+      isComplete: Bool = true, withheld: Set<String> = []
     ) {
       self.cluster = cluster
       self.zones = zones
@@ -30,6 +32,7 @@ public struct DNSReconciler: Sendable {
       self.clients = clients
       self.servers = servers
       self.isComplete = isComplete
+      self.withheld = withheld
     }
   }
 
@@ -52,7 +55,9 @@ public struct DNSReconciler: Sendable {
   public mutating func table(
     _ view: ClustersetView, _ change: ViewChange?, _ input: Input
   ) -> NamingTable {
-    let slices = view.slices(of: input.cluster).filter { $0.isActive(input.cluster) }
+    let slices = view.slices(of: input.cluster).filter {
+      $0.isActive(input.cluster) && !input.withheld.contains($0.name)
+    }
     var next: [String: Made] = [:]
     let combinations = input.clients.combinations
     // Only their namespaces: a gateway that changes in one slice does not rebuild the names of the others.

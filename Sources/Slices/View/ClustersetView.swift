@@ -12,11 +12,19 @@ public struct ClustersetView: Sendable {
   /// The problems of cluster registers, ascending. Slices have their own.
   public private(set) var problems: [ViewProblem] = []
 
+  /// The cluster that uses the imports; `nil`: endpoints that only some clusters can use are kept. A change takes effect with
+  /// the next `update`.
+  public var importer: Importer?
+
   private var drafts: [String: SliceDraft] = [:]
+  private var claims = RangeClaims()
+  /// The importer at the last update.
+  private var appliedImporter: Importer?
 
   public init() {}
 
-  public init(_ source: some RegisterSource) {
+  public init(_ source: some RegisterSource, importer: Importer? = nil) {
+    self.importer = importer
     rebuild(from: source)
   }
 
@@ -54,6 +62,7 @@ public struct ClustersetView: Sendable {
       names.map { ($0, SliceDraft($0, from: source, previous: drafts[$0])) },
       uniquingKeysWith: { a, _ in a })
     slices = [:]
+    followClaims(from: source)
     resolve(names)
   }
 
@@ -74,6 +83,8 @@ public struct ClustersetView: Sendable {
       switch SlicePath(text) {
       case nil: continue
       case .cluster, .clusterInfo, .clusterNamespaces: clustersTouched = true
+      case .clusterClaims(let cluster):
+        clustersTouched = clustersTouched || cluster == importer?.cluster
       case .export(let slice, _, _), .exportShard(let slice, _, _, _):
         exports[slice, default: []].insert(text)
       case .slice(let slice), .section(let slice, _), .member(let slice, _),
@@ -101,6 +112,8 @@ public struct ClustersetView: Sendable {
       structureTouched = structureTouched || drafts[name]?.structure != before
       touched.insert(name)
     }
+    if importer != appliedImporter { touched.formUnion(directSlices.map(\.name)) }
+    if structureTouched || importer != appliedImporter { followClaims(from: source) }
     // Slices that share a cluster with a touched one may conflict with it now, or no longer; exports
     // and endpoints concern their own slice only.
     let whole = structureTouched ? touched.union(drafts.keys).union(slices.keys) : touched
@@ -108,7 +121,9 @@ public struct ClustersetView: Sendable {
     resolve(whole)
     for (name, services) in services where !whole.contains(name) {
       guard let draft = drafts[name] else { continue }
-      slices[name, default: SliceView(name: name)].refresh(services, from: draft)
+      let owners = addressOwners(in: draft)
+      SliceResolver.refresh(
+        services, of: draft, owners: owners, in: &slices[name, default: SliceView(name: name)])
     }
     return ViewChange(
       slices: whole.filter { before[$0] != slices[$0] },
@@ -117,7 +132,43 @@ public struct ClustersetView: Sendable {
 
   private mutating func resolve(_ names: Set<String>) {
     let resolver = SliceResolver(clusters: clusters, drafts: drafts)
-    for name in names { slices[name] = drafts[name] == nil ? nil : resolver.view(of: name) }
+    for name in names {
+      let view = drafts[name].map { resolver.view(of: name, owners: addressOwners(in: $0)) }
+      slices[name] = view
+    }
+  }
+
+  /// The write that keeps the order of other clusters' ranges over a restart of the importer; `nil` if none is needed.
+  public func claimsWrite(observed source: some RegisterSource) -> RegisterWrite? {
+    guard let importer else { return nil }
+    let (path, value) = (SlicePath.clusterClaims(importer.cluster).text, claims.value)
+    return source.value(path) == value ? nil : RegisterWrite(path: path, value: value)
+  }
+
+  /// The importer's slices with overlay `none`.
+  private var directSlices: [SliceDraft] { drafts.values.filter(isDirect) }
+
+  private func isDirect(_ draft: SliceDraft) -> Bool {
+    guard let importer, draft.network?.section.overlay == SliceOverlay.none else { return false }
+    return draft.members[importer.cluster] != nil
+  }
+
+  private mutating func followClaims(from source: some RegisterSource) {
+    appliedImporter = importer
+    guard let cluster = importer?.cluster else { return }
+    let members = Set(directSlices.flatMap { $0.members.keys }).subtracting([cluster])
+    let stored = source.value(SlicePath.clusterClaims(cluster).text)
+    claims.follow(clusters, members: members, stored: stored)
+  }
+
+  private func addressOwners(in draft: SliceDraft) -> AddressOwners? {
+    guard let importer, isDirect(draft) else { return nil }
+    var ranges: [(name: String, range: IPPrefix)] = []
+    for (name, other) in drafts.sorted(by: { $0.key < $1.key })
+    where other.members[importer.cluster] != nil && !isDirect(other) {
+      for range in other.network?.section.ranges ?? [] { ranges.append((name, range)) }
+    }
+    return AddressOwners(importer: importer, clusters: clusters, claims: claims, slices: ranges)
   }
 
   private mutating func readClusters(from source: some RegisterSource) {
@@ -163,12 +214,6 @@ public struct ViewChange: Hashable, Sendable {
   public init(slices: Set<String> = [], services: [String: Set<ServiceName>] = [:]) {
     self.slices = slices
     self.services = services
-  }
-}
-
-extension SliceView {
-  fileprivate mutating func refresh(_ services: Set<ServiceName>, from draft: SliceDraft) {
-    SliceResolver.refresh(services, of: draft, in: &self)
   }
 }
 

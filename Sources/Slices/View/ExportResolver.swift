@@ -4,6 +4,8 @@ internal import Base
 struct ExportResolver {
   let draft: SliceDraft
   let members: [MemberView]
+  /// `nil` unless the overlay is `none` and the view has an importer.
+  let owners: AddressOwners?
 
   /// - Parameter wanted: the services to put together; `nil`: all. `view` keeps the others.
   func resolve(_ wanted: Set<ServiceName>?, into view: inout SliceView) {
@@ -56,6 +58,7 @@ struct ExportResolver {
                 ? "the ranges that \(cluster) publishes" : "the block of \(cluster)")))
       }
     }
+    removeOverlaps(from: &exports, members, &view)
     for index in exports.indices {
       exports[index].endpoints.sort {
         ($0.address, $0.hostname) < ($1.address, $1.hostname)
@@ -85,6 +88,28 @@ struct ExportResolver {
     guard wanted == nil || hasAliases || view.problems.contains(where: \.isOfAlias) else { return }
     view.problems.removeAll(where: \.isOfAlias)
     resolveAliases(&view)
+  }
+
+  private func removeOverlaps(
+    from exports: inout [ServiceExport], _ byName: [String: MemberView], _ view: inout SliceView
+  ) {
+    guard let owners else { return }
+    for (cluster, indices) in Dictionary(grouping: exports.indices, by: { exports[$0].cluster }) {
+      guard let member = byName[cluster], let check = owners.check(for: member, among: members)
+      else { continue }
+      for index in indices {
+        let all = exports[index].endpoints
+        let objections = all.map { check.objection(to: $0.address) }
+        let found = objections.compactMap { $0 }
+        guard let first = found.first else { continue }
+        exports[index].endpoints = zip(all, objections).filter { $0.1 == nil }.map { $0.0 }
+        view.problems.append(
+          ViewProblem(
+            path: path(cluster, exports[index].service), reason: .endpointOverlap,
+            message: "\(owners.importer.cluster) does not use \(found.count) of \(all.count) "
+              + "endpoints of \(cluster): \(first)"))
+      }
+    }
   }
 
   /// Importers pay for each endpoint, and with an EndpointSlice for each combination of target ports.

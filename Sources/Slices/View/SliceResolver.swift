@@ -20,7 +20,7 @@ struct SliceResolver {
     slicesByCluster = byCluster
   }
 
-  func view(of name: String) -> SliceView {
+  func view(of name: String, owners: AddressOwners?) -> SliceView {
     guard let draft = drafts[name] else { return SliceView(name: name) }
     var view = SliceView(name: name, network: draft.network?.section)
     view.isolation = draft.isolation?.section ?? SliceIsolation()
@@ -43,21 +43,23 @@ struct SliceResolver {
     }
     rank(&view.members, draft)
     resolveLinks(&view)
-    ExportResolver(draft: draft, members: view.members).resolve(nil, into: &view)
+    ExportResolver(draft: draft, members: view.members, owners: owners).resolve(nil, into: &view)
     view.problems.sort()
     return view
   }
 
   /// Puts some services of a slice together again, whose members and sections are as they were.
   static func refresh(
-    _ services: Set<ServiceName>, of draft: SliceDraft, in view: inout SliceView
+    _ services: Set<ServiceName>, of draft: SliceDraft, owners: AddressOwners?,
+    in view: inout SliceView
   ) {
     func concerns(_ problem: ViewProblem) -> Bool {
       SlicePath(problem.path)?.exported.map { services.contains($0.service) } ?? false
     }
     view.problems.removeAll(where: concerns)
     view.problems += draft.problems.filter(concerns)
-    ExportResolver(draft: draft, members: view.members).resolve(services, into: &view)
+    ExportResolver(draft: draft, members: view.members, owners: owners)
+      .resolve(services, into: &view)
     view.problems.sort()
   }
 

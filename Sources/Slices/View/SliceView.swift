@@ -138,6 +138,8 @@ public struct ViewProblem: Hashable, Comparable, Sendable, CustomStringConvertib
     case invalidLink = "InvalidLink"
     /// The endpoint is outside of what its cluster may name.
     case invalidEndpoint = "InvalidEndpoint"
+    /// The endpoint's address belongs to the importer or to an earlier member. Only a view with an `Importer` has it.
+    case endpointOverlap = "EndpointOverlap"
     /// Two services claim one alias; that of the cluster that joined first has it.
     case aliasConflict = "AliasConflict"
     /// The slice lets other clusters export the service.
