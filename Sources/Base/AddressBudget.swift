@@ -8,7 +8,7 @@ public struct AddressBudget<Address: Hashable & Sendable>: Sendable {
   public static var limit: TokenBucket.Limit { TokenBucket.Limit(1, burst: 256) }
   /// How long after its last answer an address is outside of the budget.
   public static var trustTime: Duration { .seconds(600) }
-  /// What a TCP connection without an answer costs: its SYN is repeated after 1 s and 3 s (RFC 6298 sections 2.1, 5.5).
+  /// The cost of a TCP connection without an answer: its SYN is repeated after 1 s and 3 s (RFC 6298 sections 2.1, 5.5).
   public static var connectionPackets: Int { 3 }
 
   /// The packets to an address that may use `reserve`.

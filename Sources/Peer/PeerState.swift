@@ -179,7 +179,7 @@ extension Peer {
     }
   }
 
-  /// Returns the other peer that this changeset admits now. A token's grant names its sponsor, and admits nobody.
+  /// Returns the other peer that this changeset admits now. A token's grant names its sponsor, and admits no peer.
   private func peer(admittedBy changeset: Changeset) -> NodeID? {
     guard changeset.grant != nil, let held = state.grant(changeset.id), held.isLive, !held.isClosed,
       held.grant.subject != configuration.signer.publicKey

@@ -1,6 +1,6 @@
 internal import Base
 
-/// What marks and seals the handshake datagrams that arrive on one link.
+/// The tag and the key of the handshake datagrams that arrive on one link.
 public struct LinkTag: Hashable, Sendable {
   let value: UInt64
   let key: [UInt8]

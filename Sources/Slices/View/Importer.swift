@@ -14,7 +14,7 @@ public struct Importer: Hashable, Sendable {
 
 /// The addresses of a cluster as its platform finds them, besides the ranges in its options.
 public struct LocalNetworks: Hashable, Sendable {
-  /// Of its nodes and API servers, or of the host's interfaces.
+  /// The addresses of its nodes and API servers, or of the host's interfaces.
   public var addresses: Set<IPAddress>
   /// Whether `addresses` has every node of the cluster.
   public var hasEveryNode = false
