@@ -136,7 +136,9 @@ final class TunnelDevice: Sendable {
     case ENOENT, ENODEV, ENXIO:
       "/dev/net/tun not found: load the tun module, or add the device to the container"
     case EPERM, EACCES:
-      "permission denied: creating the TUN device \(name) needs CAP_NET_ADMIN"
+      // opencontainers/runc#4555, containers/crun#1637.
+      "permission denied: creating the TUN device \(name) needs CAP_NET_ADMIN, and in a container a runtime "
+        + "that allows /dev/net/tun: not runc 1.2.0 to 1.2.3, nor crun 1.5 to 1.19"
     case EBUSY: "the TUN device \(name) is in use by another process"
     case EINVAL where !name.isEmpty && name.utf8.count < 16:
       "the TUN device \(name) is in use by another process with other settings"
