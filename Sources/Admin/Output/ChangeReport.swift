@@ -47,7 +47,7 @@ public struct PlanReport: Codable, Hashable, Sendable {
 /// The outcome of a change that was sent, as `-o json` shows it. Field names are stable.
 public struct DeliveryReport: Codable, Hashable, Sendable {
   public var plan: PlanReport?
-  /// As in a plan, for the removal of a cluster, which has none.
+  /// The traffic that the removal of a cluster can end; other changes have it in `plan`.
   public var trafficLoss: [TrafficLossReport]?
   /// The peer's results; empty if there was nothing to change.
   public var results: [APIPushResult]

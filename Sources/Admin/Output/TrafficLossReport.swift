@@ -27,7 +27,7 @@ public struct TrafficLossReport: Codable, Hashable, Sendable {
   public var known: Bool
   /// The number of services concerned.
   public var total: Int
-  /// At most 100 of them, those with the most bytes first.
+  /// The first 100 of them, descending by bytes.
   public var services: [Service]
 
   private static let listedServices = 100

@@ -51,7 +51,7 @@ package enum DataFiles {
   }
 
   /// Returns the user whose peer lives in a directory, if this process is root and that user is not. A peer whose key
-  /// is root's stays root's, whoever owns the directory.
+  /// is root's stays root's, also in another user's directory.
   static func otherUser(of directory: String) -> DirectoryOwner? {
     DirectoryOwner(directory).flatMap { $0.owns("peer.key") ? $0 : nil }
   }

@@ -7,7 +7,7 @@ public import Replication
 /// Peers drop a changeset as soon as its writes are replaced, so only the newer one can say what was there before.
 /// Peers do not read this; `starling rollback` does.
 public struct ReplacedValue: Hashable, Sendable {
-  /// `nil` if the register had no value.
+  /// The earlier value; `nil` if the register had none.
   public var value: Value?
   /// The time of the change's first changeset: the same in all changesets of a large change.
   public var change: HybridTime
