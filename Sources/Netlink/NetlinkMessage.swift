@@ -5,6 +5,8 @@ public struct NetlinkMessage: Hashable, Sendable {
 
   static let headerBytes = 16
 
+  /// Begins a request.
+  ///
   /// - Parameters:
   ///   - type: `RTM_...`.
   ///   - flags: beside `NLM_F_REQUEST`.
@@ -34,7 +36,7 @@ public struct NetlinkMessage: Hashable, Sendable {
     attribute(type, (0..<4).map { UInt8(truncatingIfNeeded: number >> UInt32(8 * $0)) })
   }
 
-  /// With its zero byte.
+  /// Adds a string with its zero byte.
   public mutating func attribute(_ type: UInt16, text: String) {
     attribute(type, Array(text.utf8) + [0])
   }

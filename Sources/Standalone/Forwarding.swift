@@ -52,7 +52,7 @@ public struct Forwarding: Hashable, Sendable {
   public init(ours: Set<Switch> = []) { self.ours = ours }
 
   private static let allIPv6 = "ipv6/conf/all/forwarding"
-  /// Stays off when Starling writes `allIPv6`, and goes on when anybody else does.
+  /// Stays off when Starling writes `allIPv6`, and goes on when another program does.
   private static let witness = "ipv6/conf/lo/forwarding"
 
   /// The setting that lets a device forward, whatever the rest of the host does.

@@ -1,17 +1,19 @@
 public import Base
 public import Slices
 
-/// What the slices of a standalone host need from its network, beside their devices and packet rules.
+/// The needs of a standalone host's slices in its network, beside their devices and packet rules.
 public struct HostNeeds: Hashable, Sendable {
   /// The device that each range leads to.
   public private(set) var ranges: [IPPrefix: String] = [:]
   /// Workloads that are not the host itself, such as containers: only their packets are forwarded.
   public private(set) var guests: Set<IPAddress> = []
-  /// By slice, the families in which it has guests.
+  /// The families in which each slice has guests.
   public private(set) var forwarded: [String: Set<IPAddress.Family>] = [:]
   /// Devices of slices that exist and are not served; `nil`: not known, since the state may be an old one.
   private var unserved: Set<String>?
 
+  /// Finds the needs of these slices.
+  ///
   /// - Parameters:
   ///   - own: the host's addresses.
   ///   - unserved: the names of slices that the host has to leave alone.

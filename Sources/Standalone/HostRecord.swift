@@ -1,7 +1,7 @@
 public import Base
 internal import Slices
 
-/// What a peer has changed on its host, so that its next process keeps it or takes it back.
+/// The changes of a peer to its host, so that its next process keeps them or takes them back.
 public struct HostRecord: Hashable, Sendable {
   /// The guarded ranges, with their devices.
   public var ranges: [IPPrefix: String] = [:]

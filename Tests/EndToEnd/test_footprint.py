@@ -14,7 +14,8 @@ import pytest
 from lab import clusters, demo, footprint, namespaces, nft_releases, wire
 from lab.clusters import eventually
 
-pytestmark = pytest.mark.skipif(bool(namespaces.supported()), reason=f"no traffic without namespaces: {namespaces.supported()}")
+OBSTACLE = namespaces.supported()
+pytestmark = pytest.mark.skipif(bool(OBSTACLE), reason=f"no traffic without namespaces: {OBSTACLE}")
 
 RANGE, RANGE6 = "10.11.0.0/16", "fd11::/64"
 EXPORTED, PRIVATE = 8080, 9090
@@ -75,7 +76,7 @@ def sites(request):
 
 def state(site):
     # A new link takes a moment to have its IPv6 address and routes.
-    eventually(lambda: not site.node.check(["ip", "-6", "address", "show", "tentative"]), 10, "addresses are settled", 0.1)
+    eventually(lambda: not site.node.check(["ip", "-6", "address", "show", "tentative"]), 10, "no new address", 0.1)
     return footprint.take(lambda command: site.node.check(["sh", "-c", command]))
 
 
@@ -97,7 +98,8 @@ def advertise(lab):
     def send():
         with socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as sender:
             sender.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
-            prefix = struct.pack("!BBBBIII", 3, 4, 64, 0xC0, 3600, 3600, 0) + socket.inet_pton(socket.AF_INET6, "2001:db8::")
+            prefix = struct.pack("!BBBBIII", 3, 4, 64, 0xC0, 3600, 3600, 0)
+            prefix += socket.inet_pton(socket.AF_INET6, "2001:db8::")
             message = struct.pack("!BBHBBHII", 134, 0, 0, 0, 0, 1800, 0, 0) + prefix
             return sender.sendto(message, ("ff02::1", 0, 0, socket.if_nametoindex("br0")))
     return lab.wan.call(send)
@@ -201,7 +203,7 @@ def test_forwarding_opens_nothing_else(sites, is_old):
     assert min(crossings()) >= 10
 
 
-@pytest.mark.parametrize("sites", [None, {"a": 1, "b": 1}], ids=["gateways in peers", "gateway processes"], indirect=True)
+@pytest.mark.parametrize("sites", [None, {"a": 1, "b": 1}], ids=["in peers", "gateway processes"], indirect=True)
 def test_no_packet_leaves_outside_a_tunnel(sites):
     a, b = sites.a, sites.b
     for site in (a, b):
@@ -275,7 +277,7 @@ def test_a_port_that_is_not_exported_never_answers(sites):
                 wire.ask(a.guest, gateway, PRIVATE, kind, timeout=10)
             assert refusal.value.errno == errno.ECONNREFUSED
     is_closed()
-    # Nobody is there to prepare the gateway's new link, or to put the rules back.
+    # No peer is there to prepare the gateway's new link, or to put the rules back.
     b.kill()
     b.kill_gateway(0)
     b.start_gateway()

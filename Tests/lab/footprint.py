@@ -47,7 +47,7 @@ def take(run: Shell, folders: tuple[str, ...] = ()) -> Footprint:
 
 
 def changed(before: Footprint, after: Footprint) -> set[str]:
-    """Returns the names of what was added, removed or altered. What lies on a link that came or went counts as that link."""
+    """Returns the names of what was added, removed or altered. A link that came or went includes all on it."""
     names = {name for name in before.keys() | after.keys() if before.get(name) != after.get(name)}
     links = [name.split()[1] for name in before.keys() ^ after.keys() if name.startswith("link ")]
     return {name for name in names

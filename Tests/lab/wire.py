@@ -10,8 +10,9 @@ from typing import Self
 from .clusters import eventually
 from .namespaces import Namespace
 
-# What `Talk` says, and nobody else may read.
+# What `Talk` says, and no outer link may carry.
 SECRET = b"the number of a card"
+KINDS = (socket.SOCK_STREAM, socket.SOCK_DGRAM)
 
 
 def open_socket(host: Namespace, address: str, kind: int) -> socket.socket:
@@ -72,7 +73,7 @@ class Echo(Worker):
     """Returns what comes to a port, over TCP and UDP, in both families."""
 
     def __init__(self, host: Namespace, port: int) -> None:
-        self.listener, self.datagrams = (open_socket(host, "::", kind) for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM))
+        self.listener, self.datagrams = (open_socket(host, "::", kind) for kind in KINDS)
         for each in (self.listener, self.datagrams):
             each.bind(("::", port))
         self.listener.listen()
@@ -97,7 +98,7 @@ class Talk(Worker):
 
     def __init__(self, host: Namespace, address: str, port: int) -> None:
         self.target = (address, port)
-        self.stream, self.datagrams = (open_socket(host, address, kind) for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM))
+        self.stream, self.datagrams = (open_socket(host, address, kind) for kind in KINDS)
         self.stream.settimeout(10)
         self.stream.connect(self.target)
         self.sent = self.received = 0
