@@ -90,6 +90,13 @@ public final class DNSServer: Sendable {
     }
   }
 
+  /// The first address that the server still waits for.
+  var missingAddress: DNSServerError? {
+    missing.withLock { $0.min { $0.key < $1.key } }.map {
+      DNSServerError(setting: setting, address: $0.key, cause: $0.value)
+    }
+  }
+
   /// Notes why an address is not bound yet, and logs each new reason.
   private func postpone(_ endpoint: IPEndpoint, because cause: NetworkError) {
     guard missing.withLock({ $0.updateValue(cause, forKey: endpoint) }) != cause else { return }

@@ -121,7 +121,7 @@ public final class PeerHost: Service, Sendable {
 
   public func join(token text: String) async throws -> APIJoinAnswer {
     do {
-      return try await takePart(token: text)
+      return try await takePart(token: text, isAttended: true)
     } catch let error as DNSServerError {
       throw Self.problem(starting: error)
     }
@@ -133,7 +133,8 @@ public final class PeerHost: Service, Sendable {
       fix: "Correct the configuration and start starlingd again.")
   }
 
-  private func takePart(token text: String) async throws -> APIJoinAnswer {
+  private func takePart(token text: String, isAttended: Bool = false) async throws -> APIJoinAnswer
+  {
     try await lock.run {
       if let engine = self.engine, try await !engine.read({ $0.isJoining }) {
         throw APIProblem.conflict(
@@ -162,7 +163,7 @@ public final class PeerHost: Service, Sendable {
         self.setPhase(.unjoined, "The token was not accepted: \(error)")
         throw error
       }
-      try await self.boot(identity, with: token)
+      try await self.boot(identity, with: token, isAttended: isAttended)
       return APIJoinAnswer(
         clusterSet: .init(id: identity.genesis.id, name: identity.genesis.name),
         cluster: identity.cluster, node: self.key.nodeID, key: self.key.publicKey,
@@ -172,8 +173,12 @@ public final class PeerHost: Service, Sendable {
 
   /// Rebuilds the state, opens the ports and begins to take part.
   ///
-  /// - Parameter token: of a peer that may not be admitted yet.
-  private func boot(_ identity: PeerIdentity, with token: JoinToken? = nil) async throws {
+  /// - Parameters:
+  ///   - token: of a peer that may not be admitted yet.
+  ///   - isAttended: a person waits for the result. A missing address is then a mistake, and not one of a boot.
+  private func boot(
+    _ identity: PeerIdentity, with token: JoinToken? = nil, isAttended: Bool = false
+  ) async throws {
     defer { store.handOverFiles() }
     let now = SystemClock.now
     let loaded = try loadState(of: identity, now: now)
@@ -200,6 +205,12 @@ public final class PeerHost: Service, Sendable {
     self.joined.withLock { $0 = joined }
     do {
       joined.platform = try await startPlatform(engine, identity)
+      if isAttended, let host = joined.platform as? StandalonePlatform,
+        let error = host.dns.missingAddress
+      {
+        await host.stop()
+        throw error
+      }
     } catch {
       // Its ports are free again for the next attempt.
       await close()
