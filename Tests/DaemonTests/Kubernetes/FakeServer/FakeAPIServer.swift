@@ -59,7 +59,7 @@ final class FakeAPIServer: Sendable {
         try NIOSSLPrivateKey(bytes: Array(identity.keyPEM.utf8), format: .pem)))
     tls.applicationProtocols = ["http/1.1"]
     let context = try NIOSSLContext(configuration: tls)
-    let bound = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+    let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       .childChannelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {
@@ -70,9 +70,22 @@ final class FakeAPIServer: Sendable {
           try pipeline.addHandler(FakeConnection(server: self))
         }
       }
-      .bind(host: "127.0.0.1", port: port).get()
-    channel.withLock { $0 = bound }
-    portBefore.withLock { $0 = bound.localAddress?.port ?? 0 }
+    var bound: (any Channel)?
+    while bound == nil {
+      do {
+        bound = try await bootstrap.bind(host: "127.0.0.1", port: port == 0 ? Self.newPort() : port)
+          .get()
+      } catch let error as IOError where port == 0 && error.errnoCode == EADDRINUSE {}
+    }
+    channel.withLock { [bound] in $0 = bound }
+    portBefore.withLock { [bound] in $0 = bound?.localAddress?.port ?? 0 }
+  }
+
+  private static let ports = Atomic<Int>(Int.random(in: 0..<10_000))
+
+  /// Below the ports that the kernel gives to clients, so that none takes it while the server is away.
+  private static func newPort() -> Int {
+    20_000 + ports.add(1, ordering: .relaxed).newValue % 10_000
   }
 
   /// Closes the port and all connections: the server is away.
