@@ -155,8 +155,8 @@ package struct Prober: Sendable {
   }
 
   /// Tests the path to a closed port of another gateway. Its refusals are the packets that come back.
-  package func closedPort(_ target: IPEndpoint) async -> [ProbeResult] {
-    async let sizes = datagrams(to: target, isClosed: true)
+  package func closedPort(_ target: IPEndpoint, datagramPort: UInt16) async -> [ProbeResult] {
+    async let sizes = datagrams(to: IPEndpoint(target.address, port: datagramPort), isClosed: true)
     let problem = await connect(target)
     var out = [
       ProbeResult(

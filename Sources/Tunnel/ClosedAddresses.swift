@@ -5,6 +5,10 @@ public import Base
 /// These are the only addresses of a block that the machine takes for its own, so without packet rules, as after
 /// `nft flush ruleset`, they would lead to every server on it. All other addresses lead nowhere without the rules.
 public struct ClosedAddresses: Hashable, Sendable {
+  /// The one UDP port that is left to the host's packet rules, so that `starling verify` tests the way through them. By
+  /// RFC 863 a server there would answer nothing.
+  public static let discardPort: UInt16 = 9
+
   private let first: IPAddress?
   private let second: IPAddress?
 
@@ -24,7 +28,10 @@ public struct ClosedAddresses: Hashable, Sendable {
       return packet.count <= inner.payloadOffset || packet[inner.payloadOffset] != icmp
     }
     guard inner.transport != icmp else { return false }
-    guard TransportLayout(packet, inner)?.transport == .tcp else { return true }
+    guard let transport = TransportLayout(packet, inner)?.transport else { return true }
+    guard transport == .tcp else {
+      return packet.network16(inner.payloadOffset + 2) != Self.discardPort
+    }
     let ack: UInt8 = 0x10
     return packet[inner.payloadOffset + 13] & (TCPFlags.syn | ack) == TCPFlags.syn
   }

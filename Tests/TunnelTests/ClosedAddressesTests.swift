@@ -39,6 +39,7 @@ struct ClosedAddressesTests {
     }
     for (transport, payload) in [
       (UInt8(6), tcp(0x12)), (6, tcp(0x10)), (6, tcp(0x04)), (icmp, datagram),
+      (17, [0, 1, 0, 9, 0, 8, 0, 0]),
     ] {
       #expect(try !refuses(transport, payload, to: own))
     }

@@ -42,7 +42,8 @@ extension Examiner {
       } else if isUp {
         // The gossip port is open on that host, and has to be closed to the slice.
         out += await Prober(timeout: .seconds(3)).closedPort(
-          IPEndpoint(gateway, port: configuration.listen.port))
+          IPEndpoint(gateway, port: configuration.listen.port),
+          datagramPort: ClosedAddresses.discardPort)
       }
       return out.map { $0.between(cluster, "\(slice)/\(other)") }
     }
