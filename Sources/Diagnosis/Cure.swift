@@ -61,6 +61,7 @@ struct Cure {
     case .capabilityMissing: "Start starlingd from its systemd unit, which grants CAP_NET_ADMIN."
     case .packetRulesMissing:
       "Install nftables. If it is installed, the peer restores its rules within 5 s."
+    case .addressMissing: "Give the host this address, or correct `standalone.dns.listen`."
     case .forwardingOff: "Turn forwarding on."
     case .firewallDropsForwarding: "Accept the packets of slices, and make the rule permanent."
     case .routeConflict: "Delete the route, or give the slice another `cidr`."

@@ -42,6 +42,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
 
   // Standalone hosts.
   case capabilityMissing = "CapabilityMissing"
+  case addressMissing = "AddressMissing"
   case packetRulesMissing = "PacketRulesMissing"
   case forwardingOff = "ForwardingOff"
   case firewallDropsForwarding = "FirewallDropsForwarding"

@@ -76,7 +76,7 @@ package struct HostExamination: Sendable {
 
   private func routing() async -> [Finding] {
     var out: [Finding] = []
-    let guests = guests
+    var routes: [(range: IPPrefix, device: String)] = []
     // Of routes with one destination, the first one that is listed is used, and is the one that the cure deletes.
     var seen: Set<IPPrefix> = []
     for family in Set(slices.map(\.cidr.network.family)) {
@@ -96,15 +96,21 @@ package struct HostExamination: Sendable {
               "packets of slice \(slice.slice) go to \(route["type"]?.string ?? device)",
               arguments: ["\(range)"]))
         }
-        if family == .v4, guests.contains(where: { slice != nil || range.contains($0) }),
-          Self.read("/proc/sys/net/ipv4/conf/\(device)/forwarding") == "0\n"
-        {
-          out.append(
-            Finding(
-              .forwardingOff, "interface/\(device)", "it does not forward packets",
-              arguments: [device]))
-        }
+        if family == .v4 { routes.append((range, device)) }
       }
+    }
+    // Only the devices between guests and their slices have to forward.
+    let guests = Set(guests.filter { $0.family == .v4 })
+    routes.sort { $0.range.length > $1.range.length }
+    let devices =
+      slices.filter { $0.sources.contains(where: guests.contains) }.map(\.device)
+      + guests.compactMap { guest in routes.first { $0.range.contains(guest) }?.device }
+    for device in Set(devices).sorted()
+    where Self.read("/proc/sys/net/ipv4/conf/\(device)/forwarding") == "0\n" {
+      out.append(
+        Finding(
+          .forwardingOff, "interface/\(device)", "it does not forward packets", arguments: [device])
+      )
     }
     return out
   }

@@ -41,6 +41,7 @@ def test_addresses_that_are_missing_or_taken(site):
     site.start()
     site.wait_joined()
     assert site.node.call(dns.query, "127.0.0.1", "web.shop.svc.slice.local", "A")
+    assert f"AddressMissing in a: address/{LATE}" in site.cli("doctor", check=False).stdout
     site.node.ip(f"addr add {LATE}/16 dev eth0")
     clusters.eventually(lambda: site.node.call(dns.query, LATE, "web.shop.svc.slice.local", "A"), 20, "DNS", 0.1)
     clusters.eventually(lambda: site.node.call(socket.create_connection, (LATE, 53)), 20, "DNS over TCP").close()

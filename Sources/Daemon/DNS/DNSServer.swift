@@ -90,6 +90,11 @@ public final class DNSServer: Sendable {
     }
   }
 
+  /// Whether the host lacks an address that the server is to listen at.
+  func isWaiting(for endpoint: IPEndpoint) -> Bool {
+    if case .addressNotAvailable = missing.withLock({ $0[endpoint] }) { true } else { false }
+  }
+
   /// The first address that the server still waits for.
   var missingAddress: DNSServerError? {
     missing.withLock { $0.min { $0.key < $1.key } }.map {

@@ -119,6 +119,9 @@ struct Examiner: Sendable {
     await nameServers.concurrentMap { server -> Finding? in
       let result = await Prober().zone(at: [server])
       guard result.outcome == .failed else { return nil }
+      if (platform as? StandalonePlatform)?.dns.isWaiting(for: server) == true {
+        return Finding(.addressMissing, "address/\(server.address)", "the name server waits for it")
+      }
       return Finding(
         .nameServerSilent, "port/\(server.port)", result.detail,
         arguments: await ["udp", "\(server.port)"] + inputChains())
