@@ -19,6 +19,8 @@ public enum GuardTable {
       self.family = family
       self.device = device
     }
+
+    var rule: String { (device.map { "iifname \"\($0)\" " } ?? "") + "\(family.nftMatch) drop" }
   }
 
   /// Whether a rule can name this device: nft has no escapes in strings, and `*` is a wildcard.
@@ -46,6 +48,24 @@ public enum GuardTable {
         + ["}"]
     }
     return removal + (["table \(table) {"] + lines + ["}", ""]).joined(separator: "\n")
+  }
+
+  /// Returns the switches that a table of `script` filters for.
+  ///
+  /// - Parameters:
+  ///   - listing: the output of `nft list table`.
+  ///   - links: the indices of devices by name.
+  public static func switches(in listing: String, links: [String: UInt32]) -> Set<Forwarding.Switch>
+  {
+    let lines = Set(listing.split(separator: "\n").map { String($0.drop(while: \.isWhitespace)) })
+    let inlets =
+      links.keys.flatMap { [Inlet(.v4, device: $0), Inlet(.v6, device: $0)] } + [
+        Inlet(.v6, device: nil)
+      ]
+    return Set(
+      inlets.filter { lines.contains($0.rule) }.map { inlet in
+        Forwarding.Switch(inlet.family, link: inlet.device.flatMap { links[$0] })
+      })
   }
 
   private static func ip(_ range: IPPrefix) -> String { range.network.family == .v4 ? "ip" : "ip6" }
@@ -76,8 +96,6 @@ public enum GuardTable {
       canName(name) && inlets.contains { $0.device ?? name == name }
     }
     return bridged.sorted().map { "iifname \"\($0)\" oifname \"\($0)\" accept" }
-      + inlets.map { inlet in
-        (inlet.device.map { "iifname \"\($0)\" " } ?? "") + "\(inlet.family.nftMatch) drop"
-      }.sorted()
+      + inlets.map(\.rule).sorted()
   }
 }

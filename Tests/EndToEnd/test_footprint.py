@@ -58,9 +58,9 @@ class Sites:
     def serve(self, host, port):
         self.servers.append(wire.Echo(host, port))
 
-    def remove(self, site):
+    def remove(self, site, *flags):
         return subprocess.run(site.node.command([
-            clusters.binaries() / "starlingd", "--config", site.directory / "starlingd.yaml", "--remove"]),
+            clusters.binaries() / "starlingd", "--config", site.directory / "starlingd.yaml", "--remove", *flags]),
             capture_output=True, text=True, timeout=60)
 
 
@@ -133,19 +133,26 @@ def test_a_host_gets_only_what_the_page_lists_and_gets_rid_of_it(sites):
     # A crash, and the package's removal.
     refused = sites.remove(b)
     assert (refused.returncode, "another daemon" in refused.stderr) == (69, True), refused
+    elsewhere = ("--data-dir", sites.lab.directory / "nowhere")
+    assert sites.remove(b, *elsewhere).returncode == 69
     b.kill()
-    assert sites.remove(b).returncode == 0
+    assert "net.ipv4.conf.shop2.forwarding" in sites.remove(b, *elsewhere).stdout
     is_restored(b, before[b])
+    assert sites.remove(b).stdout == "nothing to take back\n"
     b.start()
     eventually(lambda: wire.answers(a.node, address, EXPORTED), 20, "traffic after the next start")
 
-    # The slice is deleted while b is down.
+    # The slice is deleted while b is down, and a firewall that was saved before is loaded.
+    saved = sites.lab.directory / "nftables.conf"
+    saved.write_text("flush ruleset\n" + b.node.check(["nft", "list", "ruleset"]))
     b.kill()
     a.cli("delete", "slice", demo.SLICE, "--yes", "--force")
     b.start()
     for site in (a, b):
         is_restored(site, before[site])
         assert not (site.directory / "data" / "host.json").exists()
+    b.node.check(["nft", "-f", str(saved)])
+    is_restored(b, before[b])
 
 
 @pytest.mark.parametrize("is_old", [False, True], ids=["this machine", "as Debian 11"])

@@ -10,8 +10,6 @@ internal import Standalone
 /// Keeps what slices need on a standalone host beside their devices and packet rules: routes and filters that stop their
 /// packets from leaving outside a tunnel, and forwarding for guests. `docs/footprint.md` lists it all.
 actor HostKeeper {
-  /// Whether an earlier process has left something on this host.
-  let hadSlices: Bool
   private let path: String
   private let logger: Logger
   /// As the file has it.
@@ -35,9 +33,7 @@ actor HostKeeper {
     path = "\(dataDirectory)/host.json"
     self.logger = logger
     let saved = try? JSON(parsing: Files.read(path, limit: 1 << 20).bytes)
-    let record = HostRecord(saved ?? .null, boot: HostKernel.boot)
-    self.record = record
-    hadSlices = !record.isEmpty
+    record = HostRecord(saved ?? .null, boot: HostKernel.boot)
     forwarding = Forwarding(ours: record.switches)
   }
 
@@ -60,6 +56,7 @@ actor HostKeeper {
   /// Puts the table back if another program has changed it, and tries again what has failed.
   func check() async {
     await inTurn { keeper in
+      await keeper.sweep()
       guard let expected = keeper.loaded?.listing, await Self.listing() != expected else { return }
       (keeper.loaded, keeper.isStale) = (nil, true)
     }
@@ -77,9 +74,11 @@ actor HostKeeper {
   }
 
   /// Takes everything back, also what the record does not have.
-  func remove() async throws {
+  ///
+  /// - Returns: the settings that were turned off.
+  func remove() async throws -> [String] {
     needs = HostNeeds()
-    try await tend()
+    return try await tend().filter { $0.value == "0" }.map(\.setting)
   }
 
   // MARK: One step at a time
@@ -102,8 +101,9 @@ actor HostKeeper {
   private func tendIfStale() async {
     guard isStale else { return }
     isStale = false
-    // A host that never had a slice is not touched.
-    guard watch != nil || !record.isEmpty || needs?.ranges.isEmpty == false else { return }
+    guard watch != nil || !record.isEmpty || needs?.ranges.isEmpty == false else {
+      return await sweep()
+    }
     defer { tendedAt = SystemClock.instant }
     do {
       if watch == nil { watch = try NetworkWatch() }
@@ -120,10 +120,34 @@ actor HostKeeper {
 
   // MARK: The host
 
+  /// Deletes the tables of slices that are gone. A crash leaves them, and so does a firewall that was saved with them.
+  private func sweep() async {
+    guard needs == HostNeeds(), record.isEmpty, !isStopped,
+      (try? HostKernel.tables())?.isEmpty == false,
+      (try? HostKernel.sliceDevices())?.isEmpty == true,
+      (try? await CommandRunner.run("nft", ["-f", "-"], input: Self.removal)) != nil
+    else { return }
+    logger.notice("deleted the packet rules of slices that are gone")
+  }
+
+  static let removal = NodeRules.removal + GuardTable.removal
+
+  /// Without the record, as after the loss of the data directory, the filter still names the links that forward.
+  private func recoverSwitches(_ names: [UInt32: String]) async throws {
+    guard record.isEmpty, try !HostKernel.guardedRanges().isEmpty else { return }
+    let indices = Dictionary(names.map { ($1, $0) }) { first, _ in first }
+    forwarding = Forwarding(
+      ours: GuardTable.switches(in: await Self.listing() ?? "", links: indices))
+  }
+
   /// In an order that leaves nothing open if the process ends at any point.
-  private func tend() async throws {
+  ///
+  /// - Returns: the switches that it turned off.
+  @discardableResult
+  private func tend() async throws -> [Forwarding.Write] {
     let links = try HostKernel.links()
     let names = Dictionary(links.map { ($0.index, $0.name) }) { first, _ in first }
+    try await recoverSwitches(names)
     let settings = Forwarding.Settings(links: names, read: NetworkSetting.read)
     var next = forwarding
     let writes = next.follow(try neededSwitches(settings, names), settings)
@@ -134,6 +158,7 @@ actor HostKeeper {
     wanted.switches = next.ours
 
     try HostKernel.guardRoutes(Set(wanted.ranges.keys), former: Set(record.ranges.keys))
+    let off = writes.off.filter { $0.value != NetworkSetting.read($0.setting) }
     try HostKernel.write(writes.off)
     try await load(
       GuardTable.script(
@@ -143,6 +168,7 @@ actor HostKeeper {
     try save(wanted)
     forwarding = next
     try HostKernel.write(writes.on)
+    return off
   }
 
   private func neededSwitches(

@@ -3,6 +3,7 @@ internal import Glibc
 internal import Netlink
 internal import NetlinkIO
 internal import POSIX
+internal import Slices
 internal import Standalone
 
 /// The links, routes, routing rules and forwarding settings of a standalone host.
@@ -17,6 +18,35 @@ enum HostKernel {
     try NetlinkSocket().request(LinkRequests.links, "cannot list the host's devices").compactMap {
       if case .link(let link) = $0 { link } else { nil }
     }
+  }
+
+  static func sliceDevices() throws(SystemError) -> [String] {
+    try links().filter { $0.kind == "tun" && $0.name.hasPrefix(GatewayDevice.namePrefix) }.map(
+      \.name)
+  }
+
+  /// Returns the nftables tables of a peer that the kernel has.
+  static func tables() throws(SystemError) -> [String] {
+    let replies = try NetlinkSocket(.netfilter).request(NFBaseChain.listing, "cannot read nftables")
+    let present = Set(NFBaseChain.all(in: replies).map { $0.path.prefix(2).joined(separator: " ") })
+    return [NodeRules.table, "inet \(AccessScript.table)", GuardTable.table].filter(
+      present.contains)
+  }
+
+  static func guardedRanges() throws(SystemError) -> Set<IPPrefix> {
+    Set(try rules().filter { $0.owner == GuardRules.hostOwner }.map(\.destination))
+  }
+
+  private static var families: [IPAddress.Family] { NetworkSetting.hasIPv6 ? [.v4, .v6] : [.v4] }
+
+  private static func rules() throws(SystemError) -> [RoutingRule] {
+    var out: [RoutingRule] = []
+    for family in families {
+      let replies = try NetlinkSocket().request(
+        RouteRequests.rules(family), "cannot list routing rules")
+      for case .rule(let rule) in replies { out.append(rule) }
+    }
+    return out
   }
 
   /// Returns the switches of the devices that lead to these guests. A guest without a route needs none.
@@ -53,20 +83,14 @@ enum HostKernel {
   static func guardRoutes(_ ranges: Set<IPPrefix>, former: Set<IPPrefix>) throws(SystemError) {
     let socket = try NetlinkSocket()
     let owner = GuardRules.hostOwner
-    let families: [IPAddress.Family] = NetworkSetting.hasIPv6 ? [.v4, .v6] : [.v4]
     let ranges = ranges.filter { families.contains($0.network.family) }
-    var observed: [RoutingRule] = []
-    for family in families {
-      let replies = try socket.request(RouteRequests.rules(family), "cannot list routing rules")
-      for case .rule(let rule) in replies { observed.append(rule) }
-    }
     for range in ranges {
       // With `disable_ipv6` the kernel takes no such route, and sends no such packet.
       try socket.request(
         RouteRequests.addFallback(range, owner: owner), "cannot add a route for \(range)",
         ignoring: range.network.family == .v4 ? [EEXIST] : [EEXIST, EACCES])
     }
-    let changes = GuardRules.changes(for: ranges, observed: observed, owner: owner)
+    let changes = GuardRules.changes(for: ranges, observed: try rules(), owner: owner)
     for rule in changes.add {
       try socket.request(
         RouteRequests.add(rule), "cannot add a routing rule for \(rule.destination)",

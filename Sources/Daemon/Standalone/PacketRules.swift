@@ -13,11 +13,9 @@ final class PacketRules: Sendable {
   /// Beside the plan of a gateway process, which outlives the peer and keeps its slices too; `nil` without one.
   private let path: String?
   private let logger: Logger
-  private let state: Mutex<State>
+  private let state = Mutex(State())
 
   private struct State {
-    /// Whether the kernel may have rules that `loader` does not know of.
-    var hasLeftovers: Bool
     var loader = RuleLoader()
     /// How the kernel lists them, as long as no other program changes them; `nil` while they change.
     var listing: String?
@@ -26,11 +24,9 @@ final class PacketRules: Sendable {
     var failures: [String: String] = [:]
   }
 
-  /// - Parameter hasLeftovers: an earlier process may have left rules.
-  init(planFile: String?, hasLeftovers: Bool, logger: Logger) {
+  init(planFile: String?, logger: Logger) {
     path = planFile.map { $0 + ".rules" }
     self.logger = logger
-    state = Mutex(State(hasLeftovers: hasLeftovers))
   }
 
   /// Those that the last process had loaded.
@@ -46,16 +42,15 @@ final class PacketRules: Sendable {
 
   /// - Returns: `false` if it failed for a reason of this machine.
   func load(_ slices: [NodeSlice]) async -> Bool {
-    let (before, listing, areLost, hasLeftovers) = state.withLock { state in
+    let (before, listing, areLost) = state.withLock { state in
       defer { (state.listing, state.areLost) = (nil, false) }
-      return (state.loader, state.listing, state.areLost, state.hasLeftovers)
+      return (state.loader, state.listing, state.areLost)
     }
     var loader = before
     if areLost { loader.forget() }
     let known = loader.inForce
     var failure: CommandError?
     do throws(CommandError) {
-      if slices.isEmpty, hasLeftovers || areLost { try await Self.run(.load, NodeRules.removal) }
       try await loader.load(slices, run: Self.run)
     } catch {
       logger.error("cannot load packet rules", metadata: ["error": "\(error)"])
@@ -68,7 +63,6 @@ final class PacketRules: Sendable {
     let isChanged = loader.inForce != known
     state.withLock { state in
       state.loader = loader
-      state.hasLeftovers = hasLeftovers && failure != nil
       state.listing = isChanged ? nil : listing
       state.failures = loader.lagging(behind: slices).reduce(into: [:]) {
         $0[$1] = failure?.description
@@ -99,7 +93,7 @@ final class PacketRules: Sendable {
   }
 
   func remove() async {
-    guard state.withLock({ $0.hasLeftovers || !$0.loader.inForce.isEmpty }) else { return }
+    guard state.withLock({ !$0.loader.inForce.isEmpty }) else { return }
     try? await Self.run(.load, NodeRules.removal)
   }
 

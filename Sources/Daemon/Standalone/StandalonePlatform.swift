@@ -89,8 +89,7 @@ final class StandalonePlatform: Platform {
     self.loop = loop
     self.logger = logger
     host = HostKeeper(dataDirectory: configuration.dataDir, logger: logger)
-    rules = PacketRules(
-      planFile: configuration.gateway.planFiles.first, hasLeftovers: host.hadSlices, logger: logger)
+    rules = PacketRules(planFile: configuration.gateway.planFiles.first, logger: logger)
     dns = DNSServer(on: loop, registry: registry, setting: "standalone.dns.listen", logger: logger)
     state = Mutex(
       State(
@@ -352,8 +351,8 @@ final class StandalonePlatform: Platform {
   /// Settles outcomes until the newest is done.
   private func settle() async {
     while let outcome = nextUnsettled() {
-      let isLoaded = await rules.load(outcome.rules)
       let failure = await host.keep(outcome.needs)
+      let isLoaded = await rules.load(outcome.rules)
       if !isLoaded || failure != nil { wakeAgain() }
       reportFailures(host: outcome.rules.reduce(into: [:]) { $0[$1.slice] = failure })
       dns.serve(outcome.decision.names)

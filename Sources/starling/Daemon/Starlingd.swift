@@ -40,7 +40,7 @@ struct Starlingd: AsyncParsableCommand {
       "starlingd", level: configuration.logLevel, format: configuration.logFormat)
     for warning in warnings { logger.warning("\(warning)") }
     do {
-      if remove { return try await HostRemoval.run(configuration) }
+      if remove { return print(try await HostRemoval.run(configuration)) }
       try await Daemon(configuration: configuration, logger: logger).run()
     } catch {
       throw Self.failed(error)
@@ -95,9 +95,9 @@ struct Starlingd: AsyncParsableCommand {
     case let error as SystemError where [EPERM, EACCES].contains(error.code):
       complain(error.description)
       return ExitReason.permission.code
-    case let error as CommandError where error.reason.contains(SystemError(code: EPERM).reason):
+    case let error as HostRemoval.Refusal:
       complain(error.description)
-      return ExitReason.permission.code
+      return (error == .notPermitted ? ExitReason.permission : ExitReason.unavailable).code
     case let error as DataDirectoryError:
       complain(error.description)
       return (error.isPermission ? ExitReason.permission : ExitReason.cannotCreate).code
