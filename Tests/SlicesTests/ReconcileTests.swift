@@ -62,6 +62,26 @@ import Testing
     #expect(allocators["blue"]?.allocations.isEmpty == true)
   }
 
+  @Test(arguments: [
+    ("10.11.0.0/16", "192.168.0.1", "fd64::2"), ("fd11::/48", "fd64::2", "192.168.0.1"),
+  ])
+  func anEndpointOfAnotherFamilyIsLeftOut(cidr: String, kept: String, left: String) throws {
+    var world = World()
+    try world.apply(slice(cidr: cidr, members: [member("a")]))
+    var allocators: [String: AddressAllocator] = [:]
+    var services = try local()
+    services.services[0].endpoints = [left, kept].compactMap { IPAddress($0) }.map {
+      .init(address: $0)
+    }
+    let plan = export(&world, services, &allocators)
+    #expect(plan.endpoints.map(\.target.description) == [kept])
+    #expect(
+      world.view.slices["blue"]?.exports.first?.endpoints.map(\.address)
+        == plan.endpoints.map(\.address))
+    #expect(allocators["blue"]?.allocations.count == 1)
+    #expect(plan.refusals.contains { $0.reason.hasPrefix("\(left) is not in the IP family") })
+  }
+
   @Test func oneEndpointCostsOneShard() throws {
     var world = World()
     try world.apply(slice(members: [member("a")]))

@@ -157,13 +157,22 @@ public enum ServiceExportReconciler {
             + "(options ranges.pods, ranges.nodes)")
         continue
       }
+      let family = endpoint.address.family
+      if !isReal, let cidr = slice.network?.cidr,
+        slice.network?.address(cidr.network, in: family) == nil
+      {
+        plan.refuse(
+          service,
+          "\(endpoint.address) is not in the IP family of slice \(slice.name), and is left out"
+            + (family == .v6 ? ": add ipv6Cidr to the slice" : ""))
+        continue
+      }
       let address =
         isReal
         ? endpoint.address
         : allocator?.address(for: .endpoint(service.service, endpoint.name))
-      guard
-        let address = address.map({ slice.network?.address($0, in: endpoint.address.family) ?? $0 })
-      else {
+          .flatMap { slice.network?.address($0, in: family) }
+      guard let address else {
         unplaced += 1
         continue
       }
@@ -172,16 +181,12 @@ public enum ServiceExportReconciler {
           address: address, hostname: endpoint.hostname, node: endpoint.node,
           ready: endpoint.ready, isTerminating: endpoint.isTerminating, ports: endpoint.ports))
       guard !isReal else { continue }
-      if address.family == endpoint.address.family {
-        let ports = endpoint.ports.applied(to: service.ports)
-        guard !ports.isEmpty || hasEveryPort else { continue }
-        plan.endpoints.append(
-          ExportedEndpoint(
-            slice: slice.name, service: service.service, address: address,
-            target: endpoint.address, ports: ports))
-      } else {
-        plan.refuse(service, "\(endpoint.address) is not in the IP family of slice \(slice.name)")
-      }
+      let ports = endpoint.ports.applied(to: service.ports)
+      guard !ports.isEmpty || hasEveryPort else { continue }
+      plan.endpoints.append(
+        ExportedEndpoint(
+          slice: slice.name, service: service.service, address: address,
+          target: endpoint.address, ports: ports))
     }
     if unplaced > 0 { plan.refuse(service, "\(unplaced) endpoints found no address in the block") }
     return export
