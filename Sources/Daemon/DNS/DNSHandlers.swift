@@ -20,7 +20,8 @@ final class DNSDatagramHandler: ChannelInboundHandler {
     let envelope = unwrapInboundIn(data)
     guard
       let reply = answer(
-        envelope.data, from: envelope.remoteAddress, over: .udp, state: state, counters: counters,
+        envelope.data, from: envelope.remoteAddress, at: context.localAddress, over: .udp,
+        state: state, counters: counters,
         allocator: context.channel.allocator)
     else { return }
     context.write(
@@ -105,7 +106,8 @@ final class DNSStreamHandler: ChannelDuplexHandler {
       pending.moveReaderIndex(forwardBy: 2)
       guard let query = pending.readSlice(length: Int(length)),
         let reply = answer(
-          query, from: remote, over: .tcp, state: state, counters: counters,
+          query, from: remote, at: context.localAddress, over: .tcp, state: state,
+          counters: counters,
           allocator: context.channel.allocator)
       else { return context.close(promise: nil) }
       awaitQuery(context, else: nil)
@@ -126,16 +128,18 @@ final class DNSStreamHandler: ChannelDuplexHandler {
 
 /// `nil` if the message gets no answer at all.
 private func answer(
-  _ query: ByteBuffer, from source: SocketAddress, over transport: Naming.Resolver.Transport,
-  state: DNSServer.State, counters: DNSCounters, allocator: ByteBufferAllocator
+  _ query: ByteBuffer, from source: SocketAddress, at local: SocketAddress?,
+  over transport: Naming.Resolver.Transport, state: DNSServer.State, counters: DNSCounters,
+  allocator: ByteBufferAllocator
 ) -> ByteBuffer? {
   guard let resolver = state.resolver, let address = source.base else { return nil }
+  let local = local.flatMap { IPEndpoint($0)?.address }
   let capacity = transport == .udp ? 4096 : 65_535
   var reply = allocator.buffer(capacity: capacity)
   var outcome: Naming.Resolver.Outcome?
   query.withUnsafeReadableBytes { input in
     _ = reply.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { output in
-      let result = resolver.answer(input, from: address, over: transport, into: output)
+      let result = resolver.answer(input, from: address, at: local, over: transport, into: output)
       outcome = result
       return result.length
     }

@@ -13,8 +13,9 @@ internal import Synchronization
 ///
 /// Pushed, not polled: `serve` swaps the table, the next query is answered from it.
 public final class DNSServer: Sendable {
-  /// TCP connections at a time (RFC 7766 section 6.2.2).
-  static let maximumConnections = 64
+  /// TCP connections at a time. One address may be a resolver with many clients (RFC 7766 section 6.2.2), so it may
+  /// use all places. When they are taken, the address with the most connections loses one.
+  static let maximumConnections = 256
 
   private let loop: any EventLoop
   private let clients: ClientConnections
@@ -51,7 +52,9 @@ public final class DNSServer: Sendable {
     self.setting = setting
     self.queryTimeout = queryTimeout
     clients = ClientConnections(
-      listener: "dns", limits: .network(Self.maximumConnections), registry: registry)
+      listener: "dns",
+      limits: .init(connections: Self.maximumConnections, perHolder: Self.maximumConnections),
+      registry: registry)
     state = NIOLoopBoundBox.makeBoxSendingValue(State(), eventLoop: loop)
   }
 
@@ -62,11 +65,15 @@ public final class DNSServer: Sendable {
   public func start(_ addresses: [IPEndpoint], zones: [String] = []) async throws {
     let (state, unknown) = (state, Naming.Resolver(NamingTable(zones: zones, isComplete: false)))
     loop.execute { state.value.resolver = state.value.resolver ?? unknown }
-    for endpoint in addresses {
+    for endpoint in Self.distinct(addresses) {
       do {
         if endpoint.address.value == 0 {
           wildcards.withLock { $0.append(endpoint) }
-          try await bindStreams(endpoint.socketAddress())
+          // Otherwise :: takes the port of IPv4 too (ipv6(7), IPV6_V6ONLY).
+          let isV6Only =
+            endpoint.address.family == .v6
+            && addresses.contains { $0.address.family == .v4 && $0.port == endpoint.port }
+          try await bindStreams(endpoint.socketAddress(), isV6Only: isV6Only)
         } else {
           try await bindBoth(endpoint)
         }
@@ -87,6 +94,18 @@ public final class DNSServer: Sendable {
     if try await loop.submit({ bound.value.each.isEmpty }).get() {
       throw DNSServerError(
         setting: setting, address: wildcard, cause: .portInUse("udp \(wildcard)"))
+    }
+  }
+
+  /// Leaves out repetitions, and addresses that a wildcard includes: their port would be in use.
+  private static func distinct(_ addresses: [IPEndpoint]) -> [IPEndpoint] {
+    var seen: Set<IPEndpoint> = []
+    return addresses.filter { endpoint in
+      let isIncluded = addresses.contains {
+        $0 != endpoint && $0.address.value == 0 && $0.port == endpoint.port
+          && $0.address.family == endpoint.address.family
+      }
+      return !isIncluded && seen.insert(endpoint).inserted
     }
   }
 
@@ -176,11 +195,11 @@ public final class DNSServer: Sendable {
     return channel
   }
 
-  private func bindStreams(_ address: SocketAddress) async throws {
+  private func bindStreams(_ address: SocketAddress, isV6Only: Bool = false) async throws {
     let (bound, counters, clients, timeout) = (state, counters, clients, queryTimeout)
-    let channel = try await ServerBootstrap(group: loop)
+    var bootstrap = ServerBootstrap(group: loop)
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-      .serverChannelOption(.backlog, value: 64)
+      .serverChannelOption(.backlog, value: Int32(Self.maximumConnections))
       .childChannelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: 4096))
       .childChannelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {
@@ -190,7 +209,11 @@ public final class DNSServer: Sendable {
               state: bound.value, counters: counters, client: client, timeout: timeout))
         }
       }
-      .bind(to: address).get()
+    if isV6Only {
+      bootstrap = bootstrap.serverChannelOption(
+        ChannelOptions.Types.SocketOption(level: .ipv6, name: .ipv6_v6only), value: 1)
+    }
+    let channel = try await bootstrap.bind(to: address).get()
     try await loop.submit { bound.value.channels.append(channel) }.get()
   }
 

@@ -13,6 +13,15 @@ struct Query {
   struct EDNS {
     var payloadBytes: Int
     var version: UInt8
+    /// The DO bit, which a reply copies (RFC 3225 section 3).
+    var wantsDNSSEC: Bool
+
+    /// - Parameter end: of the OPT record's name, with 10 bytes behind it.
+    init(_ bytes: borrowing Span<UInt8>, _ end: Int) {
+      payloadBytes = Query.u16(bytes, end + 2)
+      version = bytes[end + 5]
+      wantsDNSSEC = bytes[end + 6] & 0x80 != 0
+    }
   }
 
   /// Behind the question: what a reply copies.
@@ -43,6 +52,21 @@ struct Query {
       guard let next = readRecord(bytes, position, clientOption) else { return nil }
       position = next
     }
+  }
+
+  /// The first OPT record of a message that is refused, if the records before it can be skipped.
+  static func firstOPT(in bytes: borrowing Span<UInt8>) -> EDNS? {
+    var position = nameStart
+    for _ in 0..<u16(bytes, 4) {
+      guard let end = skippedName(bytes, position) else { return nil }
+      position = end + 4
+    }
+    for _ in 0..<u16(bytes, 6) + u16(bytes, 8) + u16(bytes, 10) {
+      guard let end = skippedName(bytes, position), end + 10 <= bytes.count else { return nil }
+      if u16(bytes, end) == Int(RecordType.opt) { return EDNS(bytes, end) }
+      position = end + 10 + u16(bytes, end + 8)
+    }
+    return nil
   }
 
   /// The end of a name without compression: a question's, which is the first one of its message.
@@ -82,7 +106,7 @@ struct Query {
     guard Self.u16(bytes, end) == Int(RecordType.opt) else { return dataEnd }
     // One OPT, at the root (RFC 6891 section 6.1.1).
     guard edns == nil, bytes[start] == 0 else { return nil }
-    edns = EDNS(payloadBytes: Self.u16(bytes, end + 2), version: bytes[end + 5])
+    edns = EDNS(bytes, end)
     var position = end + 10
     while position < dataEnd {
       guard position + 4 <= dataEnd else { return nil }

@@ -133,10 +133,10 @@ struct Reply {
   /// - Returns: the length of the reply.
   func finish(
     _ query: borrowing Span<UInt8>, questions: UInt8, code: ResponseCode, isAuthoritative: Bool,
-    edns: Bool, _ out: inout MutableSpan<UInt8>
+    edns: Query.EDNS?, _ out: inout MutableSpan<UInt8>
   ) -> Int {
     var end = position
-    if edns {
+    if let edns {
       let opt: (UInt8, UInt8) = (UInt8(Self.payloadBytes >> 8), UInt8(Self.payloadBytes & 255))
       out[end] = 0
       out[end + 1] = 0
@@ -145,6 +145,7 @@ struct Reply {
       out[end + 4] = opt.1
       out[end + 5] = UInt8(truncatingIfNeeded: code.rawValue >> 4)
       for offset in 6..<Self.optBytes { out[end + offset] = 0 }
+      if edns.wantsDNSSEC { out[end + 7] = 0x80 }
       end += Self.optBytes
     }
     out[0] = query[0]
@@ -159,7 +160,7 @@ struct Reply {
     out[8] = 0
     out[9] = UInt8(truncatingIfNeeded: authority)
     out[10] = 0
-    out[11] = edns ? 1 : 0
+    out[11] = edns == nil ? 0 : 1
     return end
   }
 }

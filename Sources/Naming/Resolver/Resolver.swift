@@ -34,10 +34,11 @@ public struct Resolver: Sendable {
   ///
   /// - Parameters:
   ///   - source: where the query came from.
+  ///   - local: the address at which it arrived.
   ///   - out: at least `minimumBufferBytes`.
   public func answer(
-    _ query: borrowing Span<UInt8>, from source: IPAddress, over transport: Transport,
-    into out: inout MutableSpan<UInt8>
+    _ query: borrowing Span<UInt8>, from source: IPAddress, at local: IPAddress? = nil,
+    over transport: Transport, into out: inout MutableSpan<UInt8>
   ) -> Outcome {
     guard query.count >= DNSMessage.headerBytes, out.count >= Self.minimumBufferBytes,
       query[2] & 0x80 == 0
@@ -46,22 +47,24 @@ public struct Resolver: Sendable {
     guard Query.u16(query, 4) == 1,
       let question = Query(query, clientOption: table.clientOption)
     else { return fail(query, .formatError, &out) }
-    return answer(question, query, from: source, over: transport, into: &out)
+    return answer(question, query, from: source, at: local, over: transport, into: &out)
   }
 
-  /// The header alone: the question cannot be trusted.
+  /// No question, since it cannot be trusted. OPT stays: without it a client concludes that the server lacks EDNS
+  /// (RFC 6891 sections 6.1.1 and 7).
   private func fail(
     _ query: borrowing Span<UInt8>, _ code: ResponseCode, _ out: inout MutableSpan<UInt8>
   ) -> Outcome {
     let reply = Reply(position: DNSMessage.headerBytes, limit: out.count)
     let length = reply.finish(
-      query, questions: 0, code: code, isAuthoritative: false, edns: false, &out)
+      query, questions: 0, code: code, isAuthoritative: false, edns: Query.firstOPT(in: query), &out
+    )
     return Outcome(length: length, code: code, isTruncated: false)
   }
 
   private func answer(
     _ question: Query, _ query: borrowing Span<UInt8>, from source: IPAddress,
-    over transport: Transport, into out: inout MutableSpan<UInt8>
+    at local: IPAddress?, over transport: Transport, into out: inout MutableSpan<UInt8>
   ) -> Outcome {
     for index in DNSMessage.headerBytes..<question.questionEnd { out[index] = query[index] }
     var limit = out.count
@@ -81,12 +84,13 @@ public struct Resolver: Sendable {
       code = .refused
     } else {
       let client = question.client.flatMap { isForwarder(source) ? $0 : nil } ?? source
-      code = resolve(question, query, view: table.clients.slices(of: client), &reply, &out)
+      code = resolve(
+        question, query, view: table.clients.slices(of: client), at: local, &reply, &out)
       isAuthoritative = code != .refused
     }
     let length = reply.finish(
       query, questions: 1, code: code, isAuthoritative: isAuthoritative,
-      edns: question.edns != nil, &out)
+      edns: question.edns, &out)
     return Outcome(length: length, code: code, isTruncated: reply.isTruncated)
   }
 
@@ -98,7 +102,7 @@ public struct Resolver: Sendable {
 
   private func resolve(
     _ question: Query, _ query: borrowing Span<UInt8>, view: NameTable.Slab,
-    _ reply: inout Reply, _ out: inout MutableSpan<UInt8>
+    at local: IPAddress?, _ reply: inout Reply, _ out: inout MutableSpan<UInt8>
   ) -> ResponseCode {
     for zone in table.zones {
       let suffix = question.nameEnd - Int(zone.name.count)
@@ -124,6 +128,11 @@ public struct Resolver: Sendable {
       }
       let node = table.common.find(hash, query, Query.nameStart, suffix, zone.kind)
       if node >= 0 {
+        if let local, !table.servers.contains(local), answer.isServer(query),
+          answer.address(local, &reply, &out)
+        {
+          return .noError
+        }
         answer.records(of: node, in: table.common, ttl: table.negativeTTL, &reply, &out)
         return .noError
       }
@@ -181,7 +190,12 @@ public struct Resolver: Sendable {
         var answer = ZoneAnswer(
           table: table, zone: zone, suffix: Query.nameStart, question: question,
           rotation: rotation(query))
-        answer.records(of: node, in: names, ttl: slice.ttl, &reply, &out)
+        // The rest of its domain may be another server's, so each alias is a zone of its own.
+        if answer.asksForZone {
+          answer.apex(&reply, &out)
+        } else {
+          answer.records(of: node, in: names, ttl: slice.ttl, &reply, &out)
+        }
         return .noError
       }
     }

@@ -20,6 +20,10 @@ extension Resolver {
       let answer = ZoneAnswer(
         table: table, zone: NamingTable.Zone(name: NameTable.Slab(), kind: .absolute),
         suffix: Query.nameStart + skipped, question: question, rotation: 0)
+      if answer.asksForZone {
+        answer.apex(&reply, &out)
+        return .noError
+      }
       guard asked.length == asked.network.family.bits else {
         // A name between: it exists if any address under it does; saying so is always safe.
         answer.authority(&reply, &out)
@@ -28,8 +32,10 @@ extension Resolver {
       guard let target = names.name(of: asked.network),
         let zone = table.zones.last(where: { $0.kind == .slice })
       else {
+        guard table.isComplete else { return .serverFailure }
         answer.authority(&reply, &out)
-        return .nameError
+        // A range of less than a label has a zone for each address, and the top of a zone exists.
+        return skipped == 0 ? .noError : .nameError
       }
       guard question.type == RecordType.ptr || question.type == RecordType.any else {
         answer.authority(&reply, &out)

@@ -74,8 +74,37 @@ struct ZoneAnswer {
     }
   }
 
+  /// Whether the question's name is `ns.dns.<zone>`.
+  func isServer(_ query: borrowing Span<UInt8>) -> Bool {
+    guard suffix - Query.nameStart == Self.serverLabels.count else { return false }
+    for (offset, byte) in Self.serverLabels.enumerated()
+    where DomainName.lower(query[Query.nameStart + offset]) != byte { return false }
+    return true
+  }
+
+  /// - Returns: `false`, with nothing written, if the question asks for another type.
+  func address(
+    _ address: IPAddress, _ reply: inout Reply, _ out: inout MutableSpan<UInt8>
+  ) -> Bool {
+    let isV4 = address.family == .v4
+    guard type == (isV4 ? RecordType.a : RecordType.aaaa) || type == RecordType.any else {
+      return false
+    }
+    if isV4 {
+      reply.address(v4: UInt32(truncatingIfNeeded: address.value), ttl: table.negativeTTL, &out)
+    } else {
+      reply.address(v6: address.value, ttl: table.negativeTTL, &out)
+    }
+    return true
+  }
+
+  /// Whether the question is for the records that the top of each zone has (RFC 1034 section 4.2.1).
+  var asksForZone: Bool {
+    suffix == Query.nameStart && (type == RecordType.soa || type == RecordType.ns)
+  }
+
   /// The zone's own name: SOA and NS, and nothing else.
-  mutating func apex(_ reply: inout Reply, _ out: inout MutableSpan<UInt8>) {
+  func apex(_ reply: inout Reply, _ out: inout MutableSpan<UInt8>) {
     switch type {
     case RecordType.soa, RecordType.any:
       authority(in: .answer, &reply, &out)
@@ -106,10 +135,14 @@ struct ZoneAnswer {
   private static let mailbox: [UInt8] = [10] + Array("hostmaster".utf8)
   private static let serverLabels: [UInt8] = [2] + Array("ns".utf8) + [3] + Array("dns".utf8)
 
-  /// `ns.dns.<zone>`.
+  /// `ns.dns.<zone>`. Aliases and reverse zones have no such name, and use that of the slices' zone.
   private func server(_ reply: inout Reply, _ out: inout MutableSpan<UInt8>) {
     reply.raw(Self.serverLabels, Self.serverLabels.indices, &out)
-    zonePointer(&reply, &out)
+    if zone.kind == .absolute, let home = table.zones.last(where: { $0.kind == .slice }) {
+      reply.raw(table.zoneBytes, home.name.range, &out)
+    } else {
+      zonePointer(&reply, &out)
+    }
   }
 
   private func zonePointer(_ reply: inout Reply, _ out: inout MutableSpan<UInt8>) {

@@ -28,6 +28,8 @@ public final class NamingTable: Sendable {
   let clients: ClientIndex
   /// Names that every client sees.
   let common: NameTable
+  /// The addresses of `ns.dns.<zone>`.
+  let servers: [IPAddress]
 
   struct Zone: Sendable {
     var name: NameTable.Slab
@@ -40,7 +42,8 @@ public final class NamingTable: Sendable {
   ///
   /// - Parameters:
   ///   - zones: the zones of slice names, from the genesis. Invalid names are left out.
-  ///   - servers: the addresses of this server, for `ns.dns.<zone>`.
+  ///   - servers: the addresses of this server, for `ns.dns.<zone>`. Wildcards are left out: a query that arrives
+  ///     at another address gets that one.
   public init(
     zones: [String] = [slicesZone], slices: [SliceNames] = [],
     clients: ClientViews = ClientViews(), servers: [IPAddress] = [], serial: UInt32 = 1,
@@ -66,6 +69,8 @@ public final class NamingTable: Sendable {
         kind: kind)
     }
     zoneBytes = bytes
+    let servers = servers.filter { $0.value != 0 }
+    self.servers = servers
     var common = NameTableBuilder()
     common.add(["ns", "dns"], [.slice, .clusterset]) { $0.addresses = servers }
     common.add(["svc"], [.slice, .clusterset]) { _ in }

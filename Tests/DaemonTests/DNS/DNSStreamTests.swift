@@ -72,7 +72,7 @@ import Testing
       setting: "standalone.dns.listen")
     let port = try await start(server)
     var held: [any Channel] = []
-    for _ in 0..<100 {
+    for _ in 0..<DNSServer.maximumConnections + 36 {
       held.append(
         try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
           .connect(host: "127.0.0.1", port: port).get())
@@ -81,6 +81,26 @@ import Testing
     #expect(try await ask(port, 1000) == 1000)
     try await held[0].closeFuture.get()
     for channel in held { channel.close(promise: nil) }
+    await server.stop()
+  }
+
+  @Test func aBurstFromOneAddressIsAnswered() async throws {
+    let server = DNSServer(
+      on: MultiThreadedEventLoopGroup.singleton.next(), registry: MetricsRegistry(),
+      setting: "standalone.dns.listen", queryTimeout: .seconds(50))
+    let port = try await start(server)
+    var connections: [NIOAsyncChannel<ByteBuffer, ByteBuffer>] = []
+    for _ in 0..<128 { connections.append(try await connect(port)) }
+    var answered = 0
+    for connection in connections {
+      let isAnswered = try? await connection.executeThenClose { inbound, outbound in
+        try await outbound.write(ByteBuffer(bytes: Self.query))
+        for try await _ in inbound { return true }
+        return false
+      }
+      if isAnswered == true { answered += 1 }
+    }
+    #expect(answered == 128)
     await server.stop()
   }
 
