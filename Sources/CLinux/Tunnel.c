@@ -161,39 +161,70 @@ static int add_v4(const char *name, const uint8_t *address, int prefix_length) {
   return result < 0 ? result : 1;
 }
 
-static int add_v6(const char *name, const uint8_t *address, int prefix_length) {
+/* Setting the address 0.0.0.0 deletes an interface's address (netdevice(7), SIOCDIFADDR). */
+static int remove_v4(const char *name, const uint8_t *address) {
+  struct ifreq request;
+  memset(&request, 0, sizeof request);
+  int result = copy_name(request.ifr_name, name);
+  if (result < 0) return result;
+  if ((result = interface_ioctl(AF_INET, SIOCGIFADDR, &request)) < 0) return result;
+  struct sockaddr_in found, none = {.sin_family = AF_INET};
+  memcpy(&found, &request.ifr_addr, sizeof found);
+  if (found.sin_addr.s_addr != ipv4(address).sin_addr.s_addr) return -EADDRNOTAVAIL;
+  memcpy(&request.ifr_addr, &none, sizeof none);
+  return interface_ioctl(AF_INET, SIOCSIFADDR, &request);
+}
+
+static int change_v6(unsigned long change, const char *name, const uint8_t *address,
+                     int prefix_length) {
   struct starling_in6_ifreq request;
   memset(&request, 0, sizeof request);
   memcpy(&request.address, address, 16);
   request.prefix_length = (uint32_t)prefix_length;
   request.index = (int)if_nametoindex(name);
   if (request.index == 0) return -ENODEV;
-  return made(interface_ioctl(AF_INET6, SIOCSIFADDR, &request));
+  return interface_ioctl(AF_INET6, change, &request);
 }
 
 int starling_link_add_address(const char *name, const uint8_t *address, size_t size,
                               int prefix_length) {
   if (prefix_length < 0 || prefix_length > (int)size * 8) return -EINVAL;
   if (size == 4) return add_v4(name, address, prefix_length);
-  if (size == 16) return add_v6(name, address, prefix_length);
+  if (size == 16) return made(change_v6(SIOCSIFADDR, name, address, prefix_length));
   return -EINVAL;
 }
 
-int starling_link_add_route(const char *name, const uint8_t *network, size_t size,
-                            int prefix_length) {
+int starling_link_remove_address(const char *name, const uint8_t *address, size_t size,
+                                 int prefix_length) {
+  if (size == 4) return remove_v4(name, address);
+  return size == 16 ? change_v6(SIOCDIFADDR, name, address, prefix_length) : -EINVAL;
+}
+
+static int change_route(unsigned long change, const char *name, const uint8_t *network, size_t size,
+                        int prefix_length) {
   if (prefix_length < 0 || prefix_length > (int)size * 8) return -EINVAL;
   if (size == 4) {
     struct sockaddr_in to = ipv4(network), mask = ipv4_mask(prefix_length);
     struct rtentry route = {.rt_flags = RTF_UP, .rt_dev = (char *)name};
     memcpy(&route.rt_dst, &to, sizeof to);
     memcpy(&route.rt_genmask, &mask, sizeof mask);
-    return made(interface_ioctl(AF_INET, SIOCADDRT, &route));
+    return interface_ioctl(AF_INET, change, &route);
   }
   if (size != 16) return -EINVAL;
   struct in6_rtmsg route = {.rtmsg_flags = RTF_UP, .rtmsg_dst_len = (uint16_t)prefix_length};
   memcpy(&route.rtmsg_dst, network, 16);
   route.rtmsg_ifindex = (int)if_nametoindex(name);
-  return route.rtmsg_ifindex ? made(interface_ioctl(AF_INET6, SIOCADDRT, &route)) : -ENODEV;
+  return route.rtmsg_ifindex ? interface_ioctl(AF_INET6, change, &route) : -ENODEV;
+}
+
+int starling_link_add_route(const char *name, const uint8_t *network, size_t size,
+                            int prefix_length) {
+  return made(change_route(SIOCADDRT, name, network, size, prefix_length));
+}
+
+int starling_link_remove_route(const char *name, const uint8_t *network, size_t size,
+                               int prefix_length) {
+  return change_route(SIOCDELRT, name, network, size, prefix_length);
 }
 
 struct starling_endpoint starling_endpoint_make(const uint8_t *address, size_t size, uint16_t port,

@@ -165,6 +165,7 @@ struct ServedSlices {
         {
           let isNarrowed = slice.mtu < slice.config.mtu
           slice.mtu = isNarrowed ? min(slice.mtu, config.mtu) : config.mtu
+          device.withdraw(slice.config, keeping: config)
           try device.configure(config, mtu: slice.mtu)
         }
       } else {

@@ -122,6 +122,23 @@ final class TunnelDevice: Sendable {
     return isChanged
   }
 
+  /// Removes the addresses and routes that only the old configuration has. The others stay, and so do their connections.
+  ///
+  /// Errors are ignored: another gateway of a shared device may have been first, and a host without IPv6 never had them.
+  func withdraw(_ old: TunnelSliceConfig, keeping new: TunnelSliceConfig) {
+    func ranges(_ config: TunnelSliceConfig) -> Set<IPPrefix> {
+      Set(config.addresses.compactMap { IPPrefix($0.address, length: $0.prefixLength) })
+    }
+    for range in ranges(old).subtracting(ranges(new)) {
+      let bytes = range.network.bytes
+      _ = starling_link_remove_route(name, bytes, bytes.count, Int32(range.length))
+    }
+    for address in Set(old.addresses.map(\.address)).subtracting(new.addresses.map(\.address)) {
+      let bytes = address.bytes
+      _ = starling_link_remove_address(name, bytes, bytes.count, Int32(address.family.bits))
+    }
+  }
+
   /// Without `force_forwarding` (Linux 6.17) IPv6 has one switch for the whole host, which the peer sets.
   private func forward(_ families: Set<IPAddress.Family>) {
     let isRouter = NetworkSetting.read("ipv4/ip_forward") != "0"

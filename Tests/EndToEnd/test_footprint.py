@@ -339,3 +339,40 @@ def test_a_range_that_is_the_hosts_own_network_is_left_alone(sites):
     assert wire.answers(a.node, "10.11.200.1", PRIVATE)
     a.node.ip("route replace default via 192.0.2.1")
     sites.works()
+
+
+@pytest.mark.parametrize("sites", [None, {"a": 2, "b": 1}], ids=["in peers", "gateway processes"], indirect=True)
+def test_a_removed_ipv6_range_leaves_the_host_and_its_names(sites):
+    a, b = sites.a, sites.b
+    b.services["services"][0]["endpoints"].append({"address": "fd64::2"})
+    sites.join()
+    sites.apply(f"  ipv6Cidr: {RANGE6}\n")
+    sites.service("AAAA")
+
+    def has_range(site):
+        return "fd11:" in site.node.check(["sh", "-c", "ip -6 address; ip -6 route show table all"])
+    eventually(lambda: has_range(a) and has_range(b), 20, "IPv6 on the devices", 0.1)
+    address = sites.works()
+    with wire.Talk(a.guest, address, EXPORTED) as talk:
+        sites.apply()
+        eventually(lambda: not has_range(a) and not has_range(b), 20, "the range is gone", 0.1)
+        talk.goes_on("without IPv6")
+    eventually(lambda: not a.resolve("shop", demo.NAME, "AAAA")[1], 20, "no AAAA record")
+    assert a.resolve("shop", demo.NAME)[1] == [address]
+    assert "fd64::2 is not in the IP family" in b.cli("get", "services", "-o", "json")
+
+
+def test_a_name_server_on_all_addresses(sites):
+    a = sites.a
+    a.node.ip("addr add 2001:db8::a/64 dev eth0 nodad")
+    a.settings["standalone"] = {"dns": {"listen": ["0.0.0.0:53", "[::]:53", f"{a.address}:53"], "clients": "all"}}
+    sites.join()
+    for address in (a.address, "2001:db8::a"):
+        with wire.open_socket(sites.lab.wan, address, socket.SOCK_STREAM) as stream:
+            stream.settimeout(10)
+            stream.connect((address, 53))
+            family, kind = (socket.AF_INET6, 28) if ":" in address else (socket.AF_INET, 1)
+            query = struct.pack("!6H", 7, 0, 1, 0, 0, 0) + b"\2ns\3dns\5slice\5local\0" + struct.pack("!HH", kind, 1)
+            stream.sendall(struct.pack("!H", len(query)) + query)
+            assert stream.recv(512).endswith(socket.inet_pton(family, address))
+    assert a.resolve("shop", "ns.dns.slice.local") == ("NOERROR", [a.workloads["shop"][2]])

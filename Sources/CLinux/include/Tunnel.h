@@ -36,6 +36,12 @@ int starling_link_add_address(const char *name, const uint8_t *address, size_t s
 /// Routes a range to an interface, beside its addresses.
 int starling_link_add_route(const char *name, const uint8_t *network, size_t size,
                             int prefix_length);
+/// Takes an address from an interface. This and the next function give 0 or a negative error code.
+int starling_link_remove_address(const char *name, const uint8_t *address, size_t size,
+                                 int prefix_length);
+/// Deletes the route of a range to an interface.
+int starling_link_remove_route(const char *name, const uint8_t *network, size_t size,
+                               int prefix_length);
 
 /// A socket address in the form of the socket that it is used with.
 struct starling_endpoint {
