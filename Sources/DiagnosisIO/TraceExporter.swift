@@ -1,8 +1,5 @@
-internal import AsyncHTTPClient
 package import Base
 package import Logging
-internal import NIOCore
-internal import NIOHTTP1
 
 /// Sends spans to an OpenTelemetry collector, as OTLP/HTTP with JSON.
 ///
@@ -16,26 +13,19 @@ package final class TraceExporter: Sendable {
     let resource: JSON = [
       "attributes": Self.attributes(["service.name": "starling", "starling.cluster": cluster])
     ]
+    let collector = TraceCollector(url: url, logger: logger)
     Task { [stream = spans.stream] in
       var wasFailing = false
       for await span in stream {
         let body: JSON = [
           "resourceSpans": [["resource": resource, "scopeSpans": [["spans": [span]]]]]
         ]
-        var request = HTTPClientRequest(url: url)
-        request.method = .POST
-        request.headers.add(name: "content-type", value: "application/json")
-        request.body = .bytes(ByteBuffer(bytes: body.bytes))
-        var status: HTTPResponseStatus?
-        // A collector may close a connection just as it is used again.
-        for attempt in 0..<4 where status == nil {
-          try? await Task.sleep(for: .milliseconds(100 * attempt))
-          status = try? await HTTPClient.shared.execute(request, timeout: .seconds(5)).status
+        let failure = await collector.send(body.bytes)
+        if let failure, !wasFailing {
+          logger.warning(
+            "the collector at traces.url does not accept spans", metadata: ["reason": "\(failure)"])
         }
-        if status != .ok, !wasFailing {
-          logger.warning("the collector at traces.url does not accept spans")
-        }
-        wasFailing = status != .ok
+        wasFailing = failure != nil
       }
     }
   }

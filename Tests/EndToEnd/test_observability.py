@@ -1,5 +1,6 @@
 """Alert rules, Grafana boards, gauges and traces."""
 
+import email.utils
 import http.server
 import json
 import pathlib
@@ -8,6 +9,7 @@ import shutil
 import subprocess
 import tempfile
 import threading
+import time
 import unittest
 
 import yaml
@@ -90,15 +92,25 @@ class Peers(fleet.FleetCase):
         clusters.eventually(lambda: 'cluster="c"' not in self.scrape(), 40, "the alerts of a removed cluster end", 0.2)
 
     def test_a_change_is_one_trace(self):
-        spans, tried = [], set()
+        spans, tried, headers, not_before, early = [], {}, set(), {}, []
 
         class Collector(http.server.BaseHTTPRequestHandler):
             def do_POST(self):
                 body, = json.loads(self.rfile.read(int(self.headers["content-length"])))["resourceSpans"]
                 cluster = body["resource"]["attributes"][1]["value"]["stringValue"]
                 key = body["scopeSpans"][0]["spans"][0]["spanId"]
-                if key not in tried:  # The first attempt gets no answer.
-                    return tried.add(key)
+                headers.add((self.headers["authorization"], self.headers["tenant"]))
+                if time.time() < not_before.get(key, 0):
+                    early.append(key)
+                tried[key] = tried.get(key, 0) + 1
+                if tried[key] == 1:  # The first attempt gets no answer.
+                    return None
+                if tried[key] == 2:
+                    is_date = cluster == "a"
+                    not_before[key] = int(time.time()) + 2 if is_date else time.time() + 1
+                    self.send_response_only({"a": 503, "b": 429}.get(cluster, 502))
+                    self.send_header("retry-after", email.utils.formatdate(not_before[key], usegmt=True) if is_date else "1")
+                    return self.end_headers()
                 spans.extend(span | {"cluster": cluster} for span in body["scopeSpans"][0]["spans"])
                 self.send_response_only(200)
                 self.end_headers()
@@ -107,13 +119,15 @@ class Peers(fleet.FleetCase):
         threading.Thread(target=server.serve_forever).start()
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
-        self.lab.wrapper = ["env", "STARLING_TRACES_URL=http://192.0.2.1:4318/v1/traces"]
+        self.lab.wrapper = ["env", "STARLING_TRACES_URL=http://192.0.2.1:4318/v1/traces",
+                            "OTEL_EXPORTER_OTLP_HEADERS=authorization=Bearer%20a2V5==,not a name=1, tenant = shop"]
         self.form()
         pushed = json.loads(self.b.cli("apply", "-f", "-", "-o", "json", stdin=demo.manifest("abc", "3s")))
 
         def trace():
             return {(span["name"], span["cluster"]): span for span in spans if span["traceId"] == pushed["results"][0]["id"][:32]}
-        clusters.eventually(lambda: len(trace()) == 7, 30, "seven spans", 0.1)
+        clusters.eventually(lambda: len(trace()) == 7, 60, "seven spans", 0.1)
+        self.assertEqual((headers, early), ({("Bearer a2V5==", "shop")}, []))
         found = trace()
         root = found.pop(("apply", "b"))
         self.assertEqual({span["parentSpanId"] for span in found.values()}, {root["spanId"]})
