@@ -20,15 +20,13 @@ public struct ChangePlan: Hashable, Sendable {
   public init(
     applying files: [ManifestFile], to snapshot: RegisterSnapshot
   ) throws(AdminError) {
-    var snapshot = snapshot
+    var planner = SlicePlanner(snapshot.table)
     self.init()
     for file in files {
       let name = file.manifest.name
       bases[name] = snapshot.base(ofSlice: name)
       do throws(ManifestError) {
-        let plan = try SlicePlan(applying: file.manifest, to: snapshot.table)
-        snapshot.apply(plan.writes)
-        slices.append(plan)
+        slices.append(try planner.plan(applying: file.manifest))
       } catch {
         throw .usage(
           error.errors.map { "\(file.file): \($0)" }.joined(separator: "\n"),
@@ -82,6 +80,7 @@ public struct ChangePlan: Hashable, Sendable {
 
   public func text(style: TextStyle) -> TerminalText {
     var out: TerminalText = ""
+    let losses = Dictionary(grouping: trafficLoss, by: \.slice)
     for slice in slices {
       let summary = slice.isEmpty ? "no change" : slice.summary
       let base = bases[slice.slice].map { style(.faint, "  (base \($0.short))") } ?? ""
@@ -90,7 +89,7 @@ public struct ChangePlan: Hashable, Sendable {
         out += "  \(style(Self.tone(of: line), line))\n"
       }
       for note in slice.notes { out += "  \(style(.warning, "! \(note)"))\n" }
-      for loss in trafficLoss where loss.slice == slice.slice { out += loss.text(style: style) }
+      for loss in losses[slice.slice] ?? [] { out += loss.text(style: style) }
     }
     return out
   }

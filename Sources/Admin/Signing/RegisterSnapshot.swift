@@ -10,6 +10,8 @@ public struct RegisterSnapshot: Sendable {
   /// The registers that plans read.
   public private(set) var table = RegisterTable()
   private var contexts: [RegisterName: VersionVector] = [:]
+  /// The keys of `contexts` that a slice's base covers, by slice.
+  private var sliceRegisters: [String: Set<RegisterName>] = [:]
   /// The greatest HLC reading that was seen: a new changeset's is greater.
   public private(set) var latest: HybridTime = .zero
   public private(set) var clusterSet: Digest?
@@ -22,7 +24,7 @@ public struct RegisterSnapshot: Sendable {
     latest = answer.hlc
     for register in answer.registers {
       let name = RegisterName(scope: register.scope, path: register.path)
-      contexts[name] = register.context
+      setContext(register.context, of: name)
       for value in register.values { latest = max(latest, value.hlc) }
       if let first = register.values.first, let value = first.value {
         table[register.path, register.scope] = Register(
@@ -46,26 +48,24 @@ public struct RegisterSnapshot: Sendable {
       guard !context.covers(changeset.author, write.counter) else { continue }
       context.merge(write.context)
       context.include(changeset.author, write.counter)
-      contexts[name] = context
+      setContext(context, of: name)
       table[write.path, changeset.scope] = write.value.map {
         Register(value: $0, time: changeset.time, changeset: changeset.id)
       }
     }
   }
 
-  /// Plans of the same command build on one another.
-  public mutating func apply(_ writes: [RegisterWrite]) {
-    table.apply(writes, time: latest)
+  private mutating func setContext(_ context: VersionVector, of name: RegisterName) {
+    contexts[name] = context
+    guard name.scope == .clusterset, name.path.hasPrefix("slice/") else { return }
+    let slice = String(name.path.dropFirst("slice/".count).prefix { $0 != "/" })
+    sliceRegisters[slice, default: []].insert(name)
   }
 
   /// Names the state of a slice's registers: another one as soon as any of them is written to.
   public func base(ofSlice slice: String) -> Digest {
     var writer = ByteWriter()
-    let prefix = "slice/\(slice)/"
-    let names = contexts.keys.filter {
-      $0.scope == .clusterset && ($0.path == "slice/\(slice)" || $0.path.hasPrefix(prefix))
-    }
-    for name in names.sorted() {
+    for name in (sliceRegisters[slice] ?? []).sorted() {
       writer.text(name.path)
       let entries = contexts[name]?.entries ?? []
       writer.u32(UInt32(truncatingIfNeeded: entries.count))

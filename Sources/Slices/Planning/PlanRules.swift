@@ -6,6 +6,7 @@ struct PlanRules<Source: RegisterSource> {
   let manifest: SliceManifest
   let current: CurrentSlice
   let source: Source
+  let claims: SliceClaims
   let errors: FieldErrors
   /// Whether the range and the overlay may change although the slice has members.
   var mayRenumber = false
@@ -22,9 +23,21 @@ struct PlanRules<Source: RegisterSource> {
       }
       checkGateway(member, path)
     }
-    for other in CurrentSlice.names(in: source) where other != manifest.name {
+    for other in rivals.sorted() where other != manifest.name {
       check(against: CurrentSlice(other, in: source))
     }
+  }
+
+  /// The slices that may hold a namespace or a range of this one.
+  private var rivals: Set<String> {
+    var out: Set<String> = []
+    for member in manifest.members {
+      out.formUnion(claims.slices(overlapping: manifest.network, in: member.cluster))
+      for namespace in member.namespaces {
+        out.formUnion(claims.slices(naming: namespace, in: member.cluster))
+      }
+    }
+    return out
   }
 
   /// What would renumber or cut members that are there. An empty slice may change at will.

@@ -39,9 +39,16 @@ public struct SlicePlan: Hashable, Sendable {
   public init(
     applying manifest: SliceManifest, to source: some RegisterSource
   ) throws(ManifestError) {
+    try self.init(applying: manifest, to: source, claims: SliceClaims(source))
+  }
+
+  init(
+    applying manifest: SliceManifest, to source: some RegisterSource, claims: SliceClaims
+  ) throws(ManifestError) {
     let current = CurrentSlice(manifest.name, in: source)
     let errors = FieldErrors()
-    PlanRules(manifest: manifest, current: current, source: source, errors: errors).check()
+    PlanRules(manifest: manifest, current: current, source: source, claims: claims, errors: errors)
+      .check()
     var builder = PlanBuilder(source: source)
     let members = PlanBlocks(manifest: manifest, current: current, errors: errors)
       .assign(notes: &builder.notes)
@@ -63,6 +70,7 @@ public struct SlicePlan: Hashable, Sendable {
     builder.notes += Set(named).subtracting(members.map(\.cluster)).sorted().map {
       "traffic or access names \($0), which is not a member"
     }
+    builder.notes += RuleNames(manifest, in: source).warnings
     for member in members {
       builder.put(
         member, at: .member(slice: name, cluster: member.cluster), evenIfDefault: true)

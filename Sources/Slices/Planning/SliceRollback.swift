@@ -61,7 +61,9 @@ public struct SliceRollback: Sendable {
     _ = try SliceManifest(wanted.document())
 
     let (current, errors) = (CurrentSlice(name, in: table), FieldErrors())
-    var rules = PlanRules(manifest: wanted, current: current, source: table, errors: errors)
+    var rules = PlanRules(
+      manifest: wanted, current: current, source: table,
+      claims: SliceClaims(IndexedRegisters(table)), errors: errors)
     rules.mayRenumber = wanted.members.isEmpty
     rules.check()
     var builder = PlanBuilder(source: table)

@@ -29,9 +29,10 @@ public struct TrafficLoss: Hashable, Sendable {
   ) -> [TrafficLoss] {
     let existing = slices.filter { table.value(SlicePath.slice($0).text) != nil }
     guard !existing.isEmpty else { return [] }
-    var next = table
+    let present = IndexedRegisters(table)
+    var next = present
     next.apply(writes)
-    let (before, after) = (ClustersetView(table), ClustersetView(next))
+    let (before, after) = (ClustersetView(present), ClustersetView(next))
     return existing.compactMap { name in
       guard let old = before.slices[name] else { return nil }
       var comparison = SliceComparison(old, after.slices[name] ?? SliceView(name: name), in: after)

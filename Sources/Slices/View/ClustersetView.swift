@@ -131,6 +131,7 @@ public struct ClustersetView: Sendable {
   }
 
   private mutating func resolve(_ names: Set<String>) {
+    guard !names.isEmpty else { return }
     let resolver = SliceResolver(clusters: clusters, drafts: drafts)
     for name in names {
       let view = drafts[name].map { resolver.view(of: name, owners: addressOwners(in: $0)) }

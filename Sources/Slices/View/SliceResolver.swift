@@ -5,19 +5,17 @@ internal import Replication
 struct SliceResolver {
   let clusters: [String: ClusterRecord]
   let drafts: [String: SliceDraft]
-  /// Slices by member, ascending, so that a check costs what a cluster takes part in.
-  private let slicesByCluster: [String: [String]]
+  private let claims: SliceClaims
 
   init(clusters: [String: ClusterRecord], drafts: [String: SliceDraft]) {
     self.clusters = clusters
     self.drafts = drafts
-    var byCluster: [String: [String]] = [:]
-    for name in drafts.keys.sorted() {
-      for cluster in drafts[name]?.members.keys.sorted() ?? [] {
-        byCluster[cluster, default: []].append(name)
-      }
+    var claims = SliceClaims()
+    for (name, draft) in drafts {
+      claims.add(
+        name, network: draft.network?.section, members: draft.members.values.map(\.section))
     }
-    slicesByCluster = byCluster
+    self.claims = claims
   }
 
   func view(of name: String, owners: AddressOwners?) -> SliceView {
@@ -98,7 +96,7 @@ struct SliceResolver {
     view.isActive = held.isEmpty && draft.network != nil
     view.namespaces = namespaces(of: member, draft, path, &problems)
     if view.namespaces == [SliceMember.everyNamespace] {
-      view.namespacesElsewhere = namespacesNamed(in: member.cluster, besides: draft.name)
+      view.namespacesElsewhere = claims.namespaces(in: member.cluster, besides: draft.name)
     }
     view.unlabelled =
       clusters[member.cluster]?.namespaces?.missing(view.namespaces, in: draft.name) ?? []
@@ -169,7 +167,8 @@ struct SliceResolver {
         "\(cidr) of slice \(draft.name) overlaps the \(overlap.use) range "
         + "\(overlap.range) of \(cluster)"
     }
-    for name in slicesByCluster[cluster] ?? [] where name != draft.name {
+    let rivals = claims.slices(overlapping: draft.network?.section, in: cluster)
+    for name in rivals.sorted() where name != draft.name {
       guard let other = drafts[name],
         let taken = draft.network?.section.overlap(with: other.network?.section),
         isBefore(cluster, other, cluster, draft)
@@ -186,10 +185,9 @@ struct SliceResolver {
   ) -> [String] {
     let every = SliceMember.everyNamespace
     let consent = clusters[member.cluster]?.admission.consent.map { Set($0) }
-    let rivals = (slicesByCluster[member.cluster] ?? []).filter { $0 != draft.name }
     if let consent, member.namespaces == [every] {
       // All of them are then those that the cluster gives.
-      let named = namespacesNamed(in: member.cluster, besides: draft.name)
+      let named = claims.namespaces(in: member.cluster, besides: draft.name)
       return consent.subtracting(named).filter { !NameRules.isSystemNamespace($0) }.sorted()
     }
     return member.namespaces.filter { namespace in
@@ -200,10 +198,8 @@ struct SliceResolver {
             message: "\(member.cluster) has not consented to namespace \(namespace)"))
         return false
       }
-      let holder = rivals.first { name in
-        guard let other = drafts[name],
-          other.members[member.cluster]?.section.namespaces.contains(namespace) == true
-        else { return false }
+      let holder = claims.slices(naming: namespace, in: member.cluster).sorted().first { name in
+        guard name != draft.name, let other = drafts[name] else { return false }
         return isBefore(member.cluster, other, member.cluster, draft)
       }
       guard let holder else { return true }
@@ -214,13 +210,6 @@ struct SliceResolver {
             ? "all other namespaces belong to slice \(holder)"
             : "namespace \(namespace) belongs to slice \(holder)"))
       return false
-    }
-  }
-
-  private func namespacesNamed(in cluster: String, besides slice: String) -> Set<String> {
-    (slicesByCluster[cluster] ?? []).reduce(into: []) { out, name in
-      guard name != slice else { return }
-      out.formUnion(drafts[name]?.members[cluster]?.section.namespaces ?? [])
     }
   }
 

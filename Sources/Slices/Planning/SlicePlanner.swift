@@ -1,0 +1,73 @@
+internal import Base
+internal import Replication
+
+/// Plans many manifests, each on the result of those before it. A plan's cost depends on its own slice, not on their number.
+public struct SlicePlanner: Sendable {
+  private var registers: IndexedRegisters
+  /// Also holds claims that a plan gave up. `PlanRules` checks each rival against the registers.
+  private var claims: SliceClaims
+
+  public init(_ table: RegisterTable) {
+    let registers = IndexedRegisters(table)
+    self.registers = registers
+    claims = SliceClaims(registers)
+  }
+
+  /// Plans for a ClusterSet that has these clusters and nothing else.
+  public init(admitting clusters: Set<String>) {
+    var table = RegisterTable()
+    for cluster in clusters {
+      table[SlicePath.cluster(cluster).text] = Register(value: ClusterAdmission().value)
+    }
+    self.init(table)
+  }
+
+  /// - Throws: as `SlicePlan.init(applying:to:)`. The planner is then unchanged.
+  public mutating func plan(applying manifest: SliceManifest) throws(ManifestError) -> SlicePlan {
+    let plan = try SlicePlan(applying: manifest, to: registers, claims: claims)
+    registers.apply(plan.writes)
+    claims.add(manifest.name, network: manifest.network, members: manifest.members)
+    return plan
+  }
+}
+
+extension SliceClaims {
+  init(_ source: some RegisterSource) {
+    self.init()
+    for name in CurrentSlice.names(in: source) {
+      let slice = CurrentSlice(name, in: source)
+      add(name, network: slice.network?.section, members: slice.validMembers)
+    }
+  }
+}
+
+/// A table that lists the registers of one slice without a look at those of the others.
+struct IndexedRegisters: RegisterSource, Sendable {
+  private var table: RegisterTable
+  /// The paths of the scope `clusterset`, ascending. Each other scope has one slice only.
+  private var ascending: [String]
+
+  init(_ table: RegisterTable) {
+    self.table = table
+    ascending = table.paths(withPrefix: "", in: .clusterset)
+  }
+
+  func register(_ path: String, in scope: Scope) -> Register? { table.register(path, in: scope) }
+
+  func paths(withPrefix prefix: String, in scope: Scope) -> [String] {
+    guard scope == .clusterset else { return table.paths(withPrefix: prefix, in: scope) }
+    let start = ascending.lowerBound { $0 < prefix }
+    return Array(ascending[start...].prefix { $0.hasPrefix(prefix) })
+  }
+
+  mutating func apply(_ writes: [RegisterWrite]) {
+    table.apply(writes)
+    for write in writes where write.scope == .clusterset {
+      if write.value == nil {
+        ascending.removeSorted(write.path)
+      } else if !ascending.containsSorted(write.path) {
+        ascending.insertSorted(write.path)
+      }
+    }
+  }
+}
