@@ -1,70 +1,59 @@
 public import Base
 internal import Slices
 
+/// Settings of KubeSlice's slices that stand in other objects.
+struct KubeSliceContext {
+  /// The QoS sections by the name of their profile, with the namespace of its project.
+  var profiles: [String: [(project: String?, qos: [String: Value])]] = [:]
+  /// By slice.
+  var subnetSizes: [String: Int64] = [:]
+  /// Ranges that nothing in the input uses, for slices without one.
+  var freeRanges: ArraySlice<IPPrefix> = []
+}
+
 extension Conversion {
   /// Converts objects of `controller.kubeslice.io` and `networking.kubeslice.io`. QoS profiles come first.
   public init(kubeSlice documents: [Value]) {
-    let objects = Self.objects(documents)
-    let used = Set(objects.compactMap { $0["spec"]?["standardQosProfileName"]?.string })
-    var shared = Shared()
+    let objects = SourceObject.all(in: documents)
+    let slices = objects.filter { $0.kind == "SliceConfig" }
+    let names = Set(slices.map(\.name))
+    let used = Set(slices.compactMap { $0.spec["standardQosProfileName"].text() })
+    var context = KubeSliceContext()
     for object in objects {
-      let (name, spec, subject) = (Self.name(object), object["spec"] ?? .null, Self.subject(object))
-      switch object["kind"]?.string {
-      case "SliceQoSConfig" where used.contains(name):
-        let profile = qos(spec, "\(subject) spec", isProfile: true)
-        shared.profiles[name] = profile.merging(["profile": .string("qos-\(name)")]) { $1 }
-        addSlice("qos-\(name)", ["overlay": "none", "qos": .map(fields: profile)], subject)
-      case "SliceQoSConfig": note(.dropped, subject, "no slice uses it")
-      case "SliceIpam":
-        shared.subnetSizes[spec["sliceName"]?.string ?? name] = spec["subnetSize"]
+      switch object.kind {
+      case "SliceQoSConfig" where used.contains(object.name): takeProfile(object, &context)
+      case "SliceQoSConfig": note(.dropped, object.subject, "no slice uses it")
+      case "SliceIpam": takeIpam(object, slices: names, &context)
+      case "Cluster":
         note(
-          .changed, subject,
-          "its subnetSize goes into the slice; Starling assigns the blocks itself")
+          .dropped, object.subject, "each cluster joins with its own token: starling token create")
+        // ClusterStatus in apis/controller/v1alpha1 of kubeslice/kubeslice-controller.
+        addRanges(object.root["status"]["cniSubnet"], of: object, cluster: object.name)
       default: break
       }
     }
-    for object in objects { take(object, shared) }
+    let taken =
+      slices.compactMap { $0.spec["sliceSubnet"].text() }.compactMap { IPPrefix($0) }
+      + clusterRanges.values.joined().map(\.range)
+    let ranges = (1...255).compactMap { IPPrefix("10.\($0).0.0/16") }
+    context.freeRanges = ArraySlice(ranges.filter { !taken.contains(where: $0.overlaps) })
+    for object in objects { take(object, &context) }
+    checkResults()
   }
 
-  /// Settings of slices that stand in other objects.
-  private struct Shared {
-    var profiles: [String: [String: Value]] = [:]
-    var subnetSizes: [String: Value] = [:]
-  }
-
-  private static func known(_ names: String, _ below: [String: Value] = [:]) -> Value {
-    .map(fields: below.merging(names.split(separator: " ").map { (String($0), true) }) { $1 })
-  }
-
-  private static let sliceFields = known(
-    "overlayNetworkDeploymentMode sliceSubnet subnetSize maxClusters sliceType sliceIpamType clusters topologyType "
-      + "hubClusters standardQosProfileName qosProfileDetails rotationInterval renewBefore",
-    [
-      "topology": known("mode hubs"), "vpnConfig": known("cipher"),
-      "sliceGatewayProvider": known(
-        "sliceGatewayType sliceCaType", ["sliceGatewayServiceType": known("cluster type protocol")]),
-      "namespaceIsolationProfile": known(
-        "isolationEnabled",
-        [
-          "applicationNamespaces": known("namespace clusters"),
-          "allowedNamespaces": known("namespace clusters"),
-        ]),
-      "externalGatewayConfig": known("ingress egress nsIngress gatewayType clusters"),
-    ])
-
-  private mutating func take(_ object: Value, _ shared: Shared) {
-    let subject = Self.subject(object)
-    switch object["kind"]?.string {
-    case "SliceConfig": takeSlice(object, subject, shared)
-    case "SliceQoSConfig", "SliceIpam": break
+  private mutating func take(_ object: SourceObject, _ context: inout KubeSliceContext) {
+    let subject = object.subject
+    switch object.kind {
+    case "SliceConfig": takeSlice(object, &context)
+    case "SliceQoSConfig", "SliceIpam", "Cluster": break
     case "SliceResourceQuotaConfig":
       note(
         .refused, subject,
         "write its values into the slice's placement.totalQuotas and placement.limits")
-    case "ServiceExportConfig": takeExportConfig(object, subject)
-    case "ServiceExport": takeExport(object, subject)
-    case "Cluster":
-      note(.dropped, subject, "each cluster joins with its own token: starling token create")
+    case "ServiceExportConfig": takeExportConfig(object)
+    case "ServiceExport" where object.group == "multicluster.x-k8s.io":
+      note(.dropped, subject, "this object is part of the MCS API; Starling uses it unchanged")
+    case "ServiceExport": takeExport(object)
     case "Project":
       note(
         .dropped, subject,
@@ -72,234 +61,97 @@ extension Conversion {
     case "VpnKeyRotation", "WorkerSliceConfig", "WorkerSliceGateway", "WorkerServiceImport",
       "ServiceImport", "Slice", "SliceGateway":
       note(.dropped, subject, "KubeSlice generates this object; Starling generates its own")
-    default: note(.refused, subject, "this kind of object has no counterpart in Starling")
+    default: refuseKind(of: object)
     }
   }
 
-  // MARK: Slices
-
-  private mutating func takeSlice(_ object: Value, _ subject: String, _ shared: Shared) {
-    let spec = object["spec"] ?? .null
-    var fields: [String: Value] = [:]
-    let mode = spec["overlayNetworkDeploymentMode"]?.string ?? "single-network"
-    fields["overlay"] = mode == "no-network" ? "none" : "service"
-    if mode == "multi-network" {
+  private mutating func takeProfile(_ object: SourceObject, _ context: inout KubeSliceContext) {
+    var section = qos(object.spec, of: object, isProfile: true)
+    let project = object.metadata["namespace"].text()
+    guard account(for: object) else { return }
+    if context.profiles[object.name] == nil {
+      addSlice(
+        "qos-\(object.name)", ["overlay": "none", "qos": .map(fields: section)], object.subject)
+      section["profile"] = .string("qos-\(object.name)")
+    } else if context.profiles[object.name]?.contains(where: { $0.project == project }) == true {
+      return note(.dropped, object.subject, "an earlier profile of its project has this name")
+    } else {
       note(
-        .changed, "\(subject) spec.overlayNetworkDeploymentMode",
-        "multi-network becomes overlay \"service\": traffic goes through tunnels, not through ingress "
-          + "gateways")
+        .changed, object.subject,
+        "another project has a profile of this name, so its values go into the slices that use it")
     }
-    if mode != "no-network" { fields["cidr"] = spec["sliceSubnet"] ?? "10.1.0.0/16" }
-    fields["maxClusters"] = spec["maxClusters"]
-    if let size = spec["subnetSize"] ?? shared.subnetSizes[Self.name(object)], mode != "no-network"
-    {
-      (fields["subnetSize"], fields["maxClusters"]) = (size, nil)
-      note(.changed, "\(subject) spec.maxClusters", "it follows from subnetSize")
-    }
-    fields["topology"] = topology(spec, subject)
-    let clusters = (spec["clusters"]?.list ?? []).compactMap(\.string)
-    fields["members"] = .list(clusters.map { member($0, spec, clusters) })
-    fields["isolation"] = isolation(spec, subject)
-    if let name = spec["standardQosProfileName"]?.string, !name.isEmpty {
-      fields["qos"] = shared.profiles[name].map { .map(fields: $0) }
-      if fields["qos"] == nil {
-        note(
-          .refused, "\(subject) spec.standardQosProfileName",
-          "the profile \"\(name)\" is not among the objects")
-      }
-    } else if let details = spec["qosProfileDetails"] {
-      fields["qos"] = .map(
-        fields: qos(details, "\(subject) spec.qosProfileDetails", isProfile: false))
-    }
-    fields["rotation"] = rotation(spec, subject)
-    noteRest(spec, subject)
-    noteUnknown(spec, Self.sliceFields, "\(subject) spec")
-    addSlice(Self.name(object), fields, subject)
+    context.profiles[object.name, default: []].append((project, section))
   }
 
-  private mutating func topology(_ spec: Value, _ subject: String) -> Value? {
-    let hubs = spec["topology"]?["hubs"] ?? spec["hubClusters"]
-    guard let mode = spec["topology"]?["mode"]?.string ?? spec["topologyType"]?.string else {
-      return nil
+  private mutating func takeIpam(
+    _ object: SourceObject, slices: Set<String>, _ context: inout KubeSliceContext
+  ) {
+    let slice = object.spec["sliceName"].text() ?? object.name
+    let size = object.spec["subnetSize"].integer()
+    guard account(for: object) else { return }
+    guard slices.contains(slice), context.subnetSizes[slice] == nil else {
+      return note(.dropped, object.subject, "its slice is not in the input, or has an earlier one")
     }
-    let plain = mode.lowercased().filter { $0 != "-" && $0 != "_" }
-    switch plain {
-    case "fullmesh", "full": return ["mode": "FullMesh"]
-    case "hubandspoke", "hubspoke":
-      return .map(fields: ["mode": "HubAndSpoke", "hubs": hubs ?? .list([])])
-    default:
-      note(.changed, "\(subject) spec.topology", "\"\(mode)\" becomes FullMesh")
-      return nil
-    }
-  }
-
-  private func member(_ cluster: String, _ spec: Value, _ clusters: [String]) -> Value {
-    let profile = spec["namespaceIsolationProfile"]
-    let namespaces = (profile?["applicationNamespaces"]?.list ?? [])
-      .filter { Self.applies($0, to: cluster) }.compactMap { $0["namespace"]?.string }
-    let types = spec["sliceGatewayProvider"]?["sliceGatewayServiceType"]?.list ?? []
-    // The entry for the cluster goes before the one for all.
-    let entry =
-      types.first { $0["cluster"]?.string == cluster }
-      ?? types.first { $0["cluster"]?.string == "*" }
-    return .map(fields: [
-      "cluster": .string(cluster),
-      "namespaces": .list(Array(Set(namespaces)).sorted().map { .string($0) }),
-      "gateway": ["type": entry?["type"] ?? "NodePort"],
-    ])
-  }
-
-  private static func applies(_ entry: Value, to cluster: String) -> Bool {
-    let clusters = (entry["clusters"]?.list ?? []).compactMap(\.string)
-    return clusters.contains("*") || clusters.contains(cluster)
-  }
-
-  private mutating func isolation(_ spec: Value, _ subject: String) -> Value? {
-    guard let profile = spec["namespaceIsolationProfile"] else { return nil }
-    let allowed = profile["allowedNamespaces"]?.list ?? []
-    for entry in allowed
-    where entry["clusters"]?.list?.contains("*") != true {
-      note(
-        .changed, "\(subject) spec.namespaceIsolationProfile.allowedNamespaces",
-        "\(entry["namespace"]?.string ?? "?") is allowed in every cluster, not in some")
-    }
-    let names = Set(allowed.compactMap { $0["namespace"]?.string }).sorted()
-    return .map(fields: [
-      "enabled": profile["isolationEnabled"] ?? false,
-      "allowedNamespaces": .list(names.map { .string($0) }),
-    ])
-  }
-
-  /// KubeSlice documents priority 0 as the lowest of a slice, and as the highest of a profile. In Starling 0 is the highest.
-  private mutating func qos(_ details: Value, _ subject: String, isProfile: Bool) -> [String: Value]
-  {
-    noteUnknown(
-      details,
-      Self.known(
-        "queueType tcType priority bandwidthCeilingKbps bandwidthGuaranteedKbps dscpClass"), subject
-    )
-    if let queue = details["queueType"]?.string, queue != "HTB" {
-      note(.changed, "\(subject).queueType", "\"\(queue)\" becomes what HTB does")
-    }
-    var fields: [String: Value] = [:]
-    fields["ceilingKbps"] = details["bandwidthCeilingKbps"]
-    fields["guaranteedKbps"] = details["bandwidthGuaranteedKbps"]
-    fields["priority"] = details["priority"]
-    if !isProfile, let priority = details["priority"]?.integer, (0...3).contains(priority) {
-      fields["priority"] = .integer(3 - priority)
-      note(
-        .changed, "\(subject).priority",
-        "\(priority) becomes \(3 - priority), because Starling serves 0 first; check the order of your slices"
-      )
-    }
-    if let name = details["dscpClass"]?.string {
-      fields["dscp"] = .string(name.lowercased() == "default" ? "CS0" : name)
-    }
-    return fields
-  }
-
-  /// Days there; here a certificate lives a day by default.
-  private mutating func rotation(_ spec: Value, _ subject: String) -> Value? {
-    guard let days = spec["rotationInterval"]?.integer else { return nil }
+    context.subnetSizes[slice] = size
     note(
-      .changed, "\(subject) spec.rotationInterval",
-      "\(days) days are kept; Starling's default is 24h, and nothing restarts when keys rotate")
-    return ["interval": .string("\(days)d")]
-  }
-
-  private mutating func noteRest(_ spec: Value, _ subject: String) {
-    let provider = spec["sliceGatewayProvider"]
-    if let type = provider?["sliceGatewayType"]?.string, type != "Starling" {
-      note(
-        .changed, "\(subject) spec.sliceGatewayProvider.sliceGatewayType",
-        "\(type) becomes Starling's own tunnel: gateways of both kinds cannot talk to each other")
-    }
-    for entry in provider?["sliceGatewayServiceType"]?.list ?? []
-    where entry["protocol"]?.string == "TCP" {
-      note(
-        .changed, "\(subject) spec.sliceGatewayProvider",
-        "tunnels prefer UDP; set gateway.streamListen for TCP")
-    }
-    if let cipher = spec["vpnConfig"]?["cipher"]?.string {
-      note(
-        .changed, "\(subject) spec.vpnConfig.cipher",
-        "\(cipher) becomes what both gateways are fastest with, always authenticated")
-    }
-    if let type = spec["sliceIpamType"]?.string, type != "Local", type != "Static" {
-      note(.changed, "\(subject) spec.sliceIpamType", "each cluster allots inside its own block")
-    }
-    if spec["renewBefore"] != nil {
-      note(
-        .dropped, "\(subject) spec.renewBefore", "Starling renews certificates before they expire")
-    }
-    for gateway in spec["externalGatewayConfig"]?.list ?? [] {
-      let isOn = ["ingress", "egress", "nsIngress"].contains {
-        gateway[$0]?["enabled"]?.bool == true
-      }
-      if isOn {
-        note(
-          .dropped, "\(subject) spec.externalGatewayConfig",
-          "gateways of \(gateway["gatewayType"]?.string ?? "a mesh") stay what they are; nothing here "
-            + "makes or uses them")
-      }
-    }
+      .changed, object.subject,
+      "its subnetSize goes into a slice that has none; Starling assigns the blocks itself")
   }
 
   // MARK: Exports
 
-  private mutating func takeExportConfig(_ object: Value, _ subject: String) {
-    let spec = object["spec"] ?? .null
-    add(
-      spec["sourceCluster"]?.string, spec["serviceNamespace"]?.string, spec["serviceName"]?.string,
-      spec["sliceName"]?.string, spec, subject)
+  private mutating func takeExportConfig(_ object: SourceObject) {
+    let fields = ["sourceCluster", "serviceNamespace", "serviceName", "sliceName"].map {
+      object.spec[$0]
+    }
+    guard let names = labels(fields, of: object) else { return }
+    let service = ServiceName(namespace: names[1], name: names[2])
+    add(Export(cluster: names[0], service: service, slice: names[3]), of: object)
   }
 
-  private mutating func takeExport(_ object: Value, _ subject: String) {
-    if object["apiVersion"]?.string?.hasPrefix("multicluster.x-k8s.io/") == true {
-      note(.dropped, subject, "this object is part of the MCS API; Starling uses it unchanged")
-      return
-    }
-    let spec = object["spec"] ?? .null
-    if spec["selector"] != nil {
+  private mutating func takeExport(_ object: SourceObject) {
+    let namespace = object.metadata["namespace"]
+    let fields =
+      [object.metadata["name"], object.spec["slice"]] + (namespace.text() == nil ? [] : [namespace])
+    guard let names = labels(fields, of: object) else { return }
+    if object.spec["selector"].isPresent {
       note(
-        .changed, "\(subject) spec.selector",
+        .changed, object.spec["selector"], of: object,
         "a Service of that name has to select these Pods; it is exported, not the Pods")
     }
-    add(
-      "", object["metadata"]?["namespace"]?.string ?? "default", Self.name(object),
-      spec["slice"]?.string, spec, subject)
+    let service = ServiceName(namespace: namespace.text() ?? "", name: names[0])
+    add(Export(cluster: "", service: service, slice: names[1]), of: object)
   }
 
-  /// - Parameter cluster: empty: the one that it was read from.
-  private mutating func add(
-    _ cluster: String?, _ namespace: String?, _ name: String?, _ slice: String?, _ spec: Value,
-    _ subject: String
-  ) {
-    guard let cluster, let namespace, let name, let slice, NameRules.isLabel(name),
-      NameRules.isLabel(namespace), cluster.isEmpty || NameRules.isLabel(cluster)
-    else {
-      note(
-        .refused, subject, "sourceCluster, serviceName, serviceNamespace or sliceName is missing")
-      return
+  /// Returns the fields' names, or refuses the object for the first that is none.
+  private mutating func labels(_ fields: [SourceField], of object: SourceObject) -> [String]? {
+    let names = fields.map { $0.text() ?? "" }
+    guard let bad = names.firstIndex(where: { !NameRules.isLabel($0) }) else { return names }
+    note(
+      .refused, object.subject(fields[bad]),
+      fields[bad].isPresent ? "expected \(NameRules.labelRule)" : "is missing")
+    return nil
+  }
+
+  private mutating func add(_ export: Export, of object: SourceObject) {
+    var export = export
+    let spec = object.spec
+    let subject = object.subject(spec["aliases"])
+    for alias in spec["aliases"].texts() where !export.aliases.contains(alias) {
+      if !NameRules.isDomain(alias) || alias == "svc" || alias == "dns" {
+        note(.dropped, subject, "\"\(alias)\" is not a valid name")
+      } else if export.aliases.count == ServiceExport.aliasLimit {
+        note(.dropped, subject, "\(alias): an export has at most \(ServiceExport.aliasLimit)")
+      } else {
+        export.aliases.append(alias)
+      }
     }
-    noteUnknown(
-      spec,
-      Self.known(
-        "sourceCluster serviceNamespace serviceName sliceName slice selector aliases ingressEnabled ports"
-      ), "\(subject) spec")
-    let aliases = (spec["aliases"]?.list ?? []).compactMap(\.string)
-    for alias in aliases where !NameRules.isDomain(alias) {
-      note(.dropped, "\(subject) spec.aliases", "\"\(alias)\" is not a valid name")
+    if spec["ingressEnabled"].flag() == true {
+      note(.dropped, spec["ingressEnabled"], of: object, "clients reach the endpoints themselves")
     }
-    if spec["ingressEnabled"]?.bool == true {
-      note(.dropped, "\(subject) spec.ingressEnabled", "clients reach the endpoints themselves")
+    if !spec["ports"].items.isEmpty {
+      note(.changed, spec["ports"], of: object, "the Service's own ports are exported, all of them")
     }
-    if spec["ports"]?.list?.isEmpty == false {
-      note(.changed, "\(subject) spec.ports", "the Service's own ports are exported, all of them")
-    }
-    exports.append(
-      Export(
-        cluster: cluster, service: ServiceName(namespace: namespace, name: name), slice: slice,
-        aliases: aliases.filter { NameRules.isDomain($0) }))
+    addExport(export, of: object)
   }
 }

@@ -58,9 +58,9 @@ import Testing
     let subjects = found.notes.map { "\($0.kind.rawValue) \($0.subject)" }
     #expect(
       subjects == [
+        "changed SliceConfig/red spec.sliceGatewayProvider.sliceGatewayServiceType[1].protocol",
         "changed SliceConfig/red spec.rotationInterval",
         "changed SliceConfig/red spec.sliceGatewayProvider.sliceGatewayType",
-        "changed SliceConfig/red spec.sliceGatewayProvider",
       ])
   }
 
@@ -108,7 +108,9 @@ import Testing
       found.notes.filter { $0.kind == .dropped }.map {
         $0.subject.dropFirst("SliceConfig/red spec.".count)
       }
-        == ["qosProfileDetails.burst", "externalGatewayConfig.vpcServiceAccess", "topologyConfig"])
+        == [
+          "externalGatewayConfig[0].vpcServiceAccess", "qosProfileDetails.burst", "topologyConfig",
+        ])
     let red = try #require(found.manifests.first)
     #expect(red.qos.priority == 0 && red.network.layout?.blockLength == 24)
   }
@@ -129,8 +131,8 @@ import Testing
       ["service.cilium.io/global": "true", "service.cilium.io/shared": "false"], [:],
     ]
     let found = Conversion(
-      cilium: annotations.map {
-        ["kind": "Service", "metadata": ["name": "web", "annotations": $0]]
+      cilium: annotations.enumerated().map { index, value -> Value in
+        ["kind": "Service", "metadata": ["name": .string("web-\(index)"), "annotations": value]]
       })
     #expect(found.exports.map(\.affinity?.rawValue) == ["none", "remote"])
   }
@@ -173,7 +175,7 @@ import Testing
     #expect(found.exports.first?.aliases == ["perf.example"])
     #expect(
       found.notes.map(\.kind.rawValue).sorted() == [
-        "changed", "changed", "dropped", "dropped", "dropped", "refused",
+        "changed", "changed", "changed", "dropped", "dropped", "dropped", "refused",
       ])
   }
 

@@ -3,6 +3,7 @@ public import Console
 internal import Host
 internal import Kubernetes
 internal import Migration
+internal import POSIX
 internal import Slices
 
 extension AdminSession {
@@ -18,7 +19,7 @@ extension AdminSession {
   ) throws(AdminError) {
     guard !paths.isEmpty else { throw .usage("no file given", fix: "Use -f FILE.") }
     var documents: [Value] = []
-    for path in paths {
+    for path in try files(in: paths) {
       let text = try TextFile.read(path)
       do throws(LocatedError) {
         documents += try YAMLDocument.parseAll(
@@ -38,6 +39,7 @@ extension AdminSession {
     let text = exports ? Self.text(found.exports, cluster: cluster) : Self.text(found.manifests)
     print("\(lines: text)")
     for item in found.notes { note("\(item)") }
+    if let cluster { noteSelection(of: cluster, in: found.exports, isUsed: exports) }
     let refused = found.notes.count { $0.kind == .refused }
     note(
       "\(found.manifests.count) slices, \(found.exports.count) exports, \(refused) refused, "
@@ -45,6 +47,38 @@ extension AdminSession {
     if isStrict, refused > 0 {
       throw AdminError(.failed, "\(refused) objects cannot be converted")
     }
+  }
+
+  /// Replaces each folder by its files, and names those that it leaves out.
+  private func files(in paths: [String]) throws(AdminError) -> [String] {
+    var out: [String] = []
+    for path in paths {
+      guard path != "-", let names = try? Files.names(in: path), !names.isEmpty else {
+        out.append(path)
+        continue
+      }
+      let before = out.count
+      for name in names where !name.hasPrefix(".") {
+        if [".yaml", ".yml", ".json"].contains(where: name.lowercased().hasSuffix) {
+          out.append("\(path)/\(name)")
+        } else {
+          note("dropped: \(path)/\(name): only files that end in .yaml, .yml or .json are read")
+        }
+      }
+      guard out.count > before else { throw .usage("\(path): no .yaml, .yml or .json file in it") }
+    }
+    return out
+  }
+
+  private func noteSelection(of cluster: String, in exports: [Conversion.Export], isUsed: Bool) {
+    guard isUsed else { return note("--cluster has no effect without --exports") }
+    let others = exports.map(\.cluster).filter { !$0.isEmpty && $0 != cluster }
+    if !others.isEmpty {
+      let names = Set(others).sorted().joined(separator: ", ")
+      note("--cluster \(cluster) leaves out \(others.count) exports of \(names)")
+    }
+    let unplaced = exports.count { $0.cluster.isEmpty }
+    if unplaced > 0 { note("\(unplaced) exports name no cluster, and are written for each") }
   }
 
   private static func text(_ manifests: [SliceManifest]) -> String {
