@@ -22,7 +22,7 @@ public struct SlicePlanner: Sendable {
     self.init(table)
   }
 
-  /// - Throws: as `SlicePlan.init(applying:to:)`. The planner is then unchanged.
+  /// Plans as `SlicePlan.init(applying:to:)` does. An error leaves the planner unchanged.
   public mutating func plan(applying manifest: SliceManifest) throws(ManifestError) -> SlicePlan {
     let plan = try SlicePlan(applying: manifest, to: registers, claims: claims)
     registers.apply(plan.writes)
