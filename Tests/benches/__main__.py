@@ -1,4 +1,4 @@
-"""deploy/bench gossip|state|kill|attack|tunnel|kubernetes|diagnosis|access|memory [--json]"""
+"""deploy/bench gossip|state|kill|attack|tunnel|kubernetes|diagnosis|access|memory|files [--json]"""
 
 import argparse
 import json
@@ -7,7 +7,7 @@ import sys
 
 from lab import clusters
 
-from . import access, attack, diagnosis, gossip, kill, kubernetes, memory, tunnel
+from . import access, attack, diagnosis, files, gossip, kill, kubernetes, memory, tunnel
 
 
 def state(options):
@@ -89,6 +89,9 @@ def arguments():
     kind = add("memory", memory.main, "one peer with the state of many clusters (root)")
     kind.add_argument("--clusters", type=int, default=100)
     kind.add_argument("--services", type=int, default=1000)
+    kind = add("files", files.main, "plan and apply of many slices, and the refusal of hostile files")
+    kind.add_argument("--slices", type=int, default=1000, help="compared with a tenth of them")
+    kind.add_argument("--rounds", type=int, default=3, help="of each plan")
     return parser.parse_args()
 
 
