@@ -14,6 +14,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 SYSTEM = {
     "Darwin", "Dispatch", "Foundation", "FoundationEssentials", "Glibc", "Musl", "PackageDescription",
     "Synchronization", "Testing"}
+# Modules that their package builds for a product, but does not offer by their own name.
+PRODUCT_OF = {"CYaml": "Yams"}
 IMPORT = re.compile(
     r"^(?:@\w+(?:\([^)]*\))?\s+|public\s+|package\s+|internal\s+|private\s+|fileprivate\s+)*"
     r"import\s+(?:(?:struct|class|enum|protocol|func|var|let|typealias)\s+)?(\w+)", re.MULTILINE)
@@ -44,7 +46,7 @@ def main():
         for path in sorted(path for part in parts for path in part.rglob("*.swift")):
             if not any(path.is_relative_to(other) for other in excluded):
                 for module in IMPORT.findall(path.read_text()):
-                    imported.setdefault(module, path.relative_to(ROOT))
+                    imported.setdefault(PRODUCT_OF.get(module, module), path.relative_to(ROOT))
         allowed = named(target)
         for module in sorted(imported.keys() - allowed - SYSTEM):
             wrong.append(f"{imported[module]}: {target['name']} does not name {module} in Package.swift")
