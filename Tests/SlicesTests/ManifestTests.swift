@@ -74,7 +74,8 @@ import Testing
         "spec.members[0].gateway.type: \"NodePrt\" is not known; did you mean NodePort?; "
           + "allowed: NodePort, LoadBalancer, HostNetwork, Relay",
         "spec.members[1].namespaces[1]: \"shop\" is listed twice",
-        "spec.members[1].namespaces[2]: \"Shop\" is not valid; allowed: \(NameRules.labelRule); "
+        "spec.members[1].namespaces[2]: \"Shop\" is not valid; replace the capitals with small letters; "
+          + "allowed: \(NameRules.labelRule); "
           + "or * alone",
         "spec.members[1].cluster: \"a\" is already a member in spec.members[0]",
         "spec.rotation.interval: 1m is out of range; allowed: 10m to 2160h (90 days)",
@@ -147,7 +148,7 @@ import Testing
         ["cidr": "10.1.0.0/16", "members": [["cluster": "a", "namespaces": ["*", "shop"]]]],
         "\"*\" cannot be combined"
       ),
-      (["cidr": 5], "spec.cidr: expected text, found a number"),
+      (["cidr": 5], "spec.cidr: expected text, found a number; put it in quotes"),
     ] as [(Value, String)])
   func refuses(spec: Value, reason: String) {
     let found = errors(spec)
@@ -159,7 +160,7 @@ import Testing
     ("0", "0"), ("8", "8"), ("0.5", "500m"), ("1000", "1k"), ("1500", "1500"), ("2500m", "2500m"),
     ("3000m", "3"), ("0.0001", "1m"), ("1024Mi", "1Gi"), ("1.5Gi", "1536Mi"), ("512Ki", "512Ki"),
     ("0.5Ki", "512"), ("1025", "1025"), ("1.1Ki", "1126400m"), ("12E", "nil"), ("7E", "7E"),
-    ("0.1Ki", "102400m"), ("-1", "nil"), ("1e3", "nil"), ("1.", "nil"), ("Mi", "nil"),
+    ("0.1Ki", "102400m"), ("-1", "nil"), ("1e3", "1k"), ("1.", "1"), ("Mi", "nil"),
     ("9999999999999999999", "nil"), ("100k", "100k"), ("1000k", "1M"), ("010", "10"),
   ])
   func quantitiesAreWrittenAsServersDo(text: String, expected: String) {
@@ -214,7 +215,7 @@ import Testing
   }
 
   @Test(arguments: [
-    "", "5", "h", "1h1h", "1m1h", "-1s", "+1s", "1.5s", "99999999999999999999s",
+    "", "5", "h", "1h1", "1.2.3s", "-1s", "+", "1.5ms", "99999999999999999999s",
     "9223372036854775807h",
   ])
   func badTimeSpans(text: String) {

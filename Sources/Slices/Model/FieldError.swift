@@ -40,12 +40,17 @@ final class FieldErrors {
   private(set) var omitted = 0
 
   func add(_ path: String, _ reason: String, allowed: String = "") {
-    if errors.count < Self.limit {
-      errors.append(FieldError(path: path, reason: reason, allowed: allowed))
+    if isFull {
+      omit()
     } else {
-      omitted += 1
+      errors.append(FieldError(path: path, reason: reason, allowed: allowed))
     }
   }
+
+  var isFull: Bool { errors.count >= Self.limit }
+
+  /// Counts an error that is not listed.
+  func omit() { omitted += 1 }
 
   var isEmpty: Bool { errors.isEmpty }
 

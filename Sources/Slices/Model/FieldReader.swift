@@ -8,12 +8,15 @@ struct FieldReader {
   let path: String
   let errors: FieldErrors
   private let fields: [Value.Field]
+  private let isMap: Bool
   private var known: [String] = []
+  private var ignored: [String] = []
 
   /// Reports and reads as an empty map if the value is not a map.
   init(_ value: Value, at path: String, errors: FieldErrors) {
     self.path = path
     self.errors = errors
+    isMap = value.fields != nil
     if let fields = value.fields {
       self.fields = fields
     } else {
@@ -47,7 +50,7 @@ struct FieldReader {
   mutating func string(_ name: String) -> String? {
     guard let value = take(name) else { return nil }
     guard let text = value.string else {
-      report(name, "expected text, found \(Self.kind(of: value))")
+      report(name, Self.notText(value))
       return nil
     }
     return text
@@ -55,8 +58,9 @@ struct FieldReader {
 
   mutating func bool(_ name: String) -> Bool? {
     guard let value = take(name) else { return nil }
-    guard let truth = value.bool else {
-      report(name, "expected true or false, found \(Self.kind(of: value))")
+    guard let truth = value.truth else {
+      let cure = ["true", "false"].contains(value.string) ? "; remove the quotes" : ""
+      report(name, "expected true or false, found \(Self.shown(value))\(cure)")
       return nil
     }
     return truth
@@ -65,8 +69,8 @@ struct FieldReader {
   mutating func integer(_ name: String, in range: ClosedRange<Int>) -> Int? {
     guard let value = take(name) else { return nil }
     let allowed = "\(range.lowerBound) to \(range.upperBound)"
-    guard let number = value.integer else {
-      report(name, "expected a whole number, found \(Self.kind(of: value))", allowed: allowed)
+    guard let number = value.wholeNumber else {
+      report(name, Self.notNumber(value), allowed: allowed)
       return nil
     }
     guard range.contains(Int(number)) else {
@@ -89,10 +93,19 @@ struct FieldReader {
   mutating func parsed<T>(_ name: String, allowed: String, _ parse: (String) -> T?) -> T? {
     guard let text = string(name) else { return nil }
     guard let value = parse(text) else {
-      report(name, "\(Self.quoted(text)) is not valid", allowed: allowed)
+      report(name, Self.notValid(text, parse), allowed: allowed)
       return nil
     }
     return value
+  }
+
+  mutating func duration(_ name: String) -> TimeSpan? {
+    guard let number = fields.first(where: { $0.name == name })?.value.integer else {
+      return parsed(name, allowed: TimeSpan.rule) { TimeSpan($0) }
+    }
+    known.append(name)
+    report(name, "\(number) has no unit; write \(number)s for seconds", allowed: TimeSpan.rule)
+    return nil
   }
 
   mutating func label(_ name: String) -> String? {
@@ -133,11 +146,11 @@ struct FieldReader {
     var seen: Set<T> = []
     for (value, path) in list(name, limit: limit) {
       guard let text = value.string else {
-        errors.add(path, "expected text, found \(Self.kind(of: value))")
+        errors.add(path, Self.notText(value))
         continue
       }
       guard let item = parse(text) else {
-        errors.add(path, "\(Self.quoted(text)) is not valid", allowed: allowed)
+        errors.add(path, Self.notValid(text, parse), allowed: allowed)
         continue
       }
       guard seen.insert(item).inserted else {
@@ -163,7 +176,7 @@ struct FieldReader {
       case .string(let text): out[field.name] = text
       case .integer(let number): out[field.name] = String(number)
       default:
-        reader.report(field.name, "expected text, found \(Self.kind(of: field.value))")
+        reader.report(Self.bare(field.name), Self.notText(field.value))
       }
     }
     return out
@@ -174,13 +187,23 @@ struct FieldReader {
   }
 
   func missing(_ name: String, allowed: String) {
-    report(name, "is missing", allowed: allowed)
+    // A value of another type than a map has its error already.
+    if isMap { report(name, "is missing", allowed: allowed) }
+  }
+
+  /// Accepts fields that mean nothing here, without offering them in messages.
+  mutating func ignore(_ names: [String]) {
+    ignored += names
   }
 
   /// Reports every field that was not read. Not called for registers: a newer release may have
   /// written them.
   func refuseUnknownFields() {
-    for field in fields where !known.contains(field.name) {
+    for field in fields where !known.contains(field.name) && !ignored.contains(field.name) {
+      guard !errors.isFull else {
+        errors.omit()
+        continue
+      }
       let hint =
         NameRules.nearest(to: field.name, among: known).map { "; did you mean \($0)?" } ?? ""
       errors.add(
@@ -199,6 +222,47 @@ struct FieldReader {
   /// Fields that this release does not know; kept when a register is written again.
   var unknownFields: [Value.Field] {
     fields.filter { !known.contains($0.name) }
+  }
+
+  private static func notText(_ value: Value) -> String {
+    let cure =
+      switch value {
+      case .integer, .bool: "; put it in quotes"
+      case .null: "; give a value, or write \"\" for empty text"
+      default: ""
+      }
+    return "expected text, found \(kind(of: value))\(cure)"
+  }
+
+  private static func notNumber(_ value: Value) -> String {
+    if value.isAmbiguousNumber {
+      return "\(bare(value.string ?? "")) may be octal or decimal; remove the leading zeros"
+    }
+    return "expected a whole number, found \(shown(value))"
+      + (value.isQuotedNumber ? "; remove the quotes" : "")
+  }
+
+  /// Names the slips that are hard to see, if the text is valid without them.
+  private static func notValid<T>(_ text: String, _ parse: (String) -> T?) -> String {
+    let repairs: [(cure: String, apply: (String) -> String)] = [
+      ("remove the spaces", { $0.filter { !$0.isWhitespace } }),
+      ("remove the last dot", { $0.hasSuffix(".") ? String($0.dropLast()) : $0 }),
+      ("replace the capitals with small letters", { $0.lowercased() }),
+    ]
+    let reason = "\(quoted(text)) is not valid"
+    guard text.utf8.count <= 256 else { return reason }
+    var repaired = text
+    var cures: [String] = []
+    for repair in repairs where repair.apply(repaired) != repaired {
+      repaired = repair.apply(repaired)
+      cures.append(repair.cure)
+      if parse(repaired) != nil { return "\(reason); \(cures.joined(separator: " and "))" }
+    }
+    return reason
+  }
+
+  private static func shown(_ value: Value) -> String {
+    value.string.map(quoted) ?? kind(of: value)
   }
 
   static func kind(of value: Value) -> String {

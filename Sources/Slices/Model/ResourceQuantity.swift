@@ -1,4 +1,4 @@
-/// A quantity of the Kubernetes API (`8`, `500m`, `16Gi`): digits, an optional fraction, a suffix.
+/// A quantity of the Kubernetes API (`8`, `500m`, `16Gi`, `1e9`): digits, an optional fraction, a suffix.
 ///
 /// Equal where they are worth the same. `description` is the form in which API servers keep it, so that
 /// what was written is found again.
@@ -13,9 +13,10 @@ public struct ResourceQuantity: Hashable, Sendable, CustomStringConvertible {
   /// Parses a quantity, or returns `nil` if it is invalid or beyond 2^63 of its smallest unit.
   public init?(_ text: String) {
     guard text.utf8.count <= 32 else { return nil }
+    let text = text.dropFirst(text.first == "+" ? 1 : 0)
     let number = text.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
     let parts = number.split(separator: ".", omittingEmptySubsequences: false)
-    guard (1...2).contains(parts.count), parts.allSatisfy({ !$0.isEmpty }) else { return nil }
+    guard parts.count <= 2 else { return nil }
     let fraction = parts.count == 2 ? parts[1].utf8.count : 0
     guard let digits = Int64(parts.joined()) else { return nil }
     let suffix = String(text.dropFirst(number.count))
@@ -24,11 +25,21 @@ public struct ResourceQuantity: Hashable, Sendable, CustomStringConvertible {
       written = Self.decimalText(digits, exponent: (step - 1) * 3 - fraction)
     } else if let step = Self.binary.firstIndex(of: suffix) {
       written = Self.binaryText(digits, step: step, fraction: fraction)
+    } else if let exponent = Self.exponent(of: suffix) {
+      written = Self.decimalText(digits, exponent: exponent - fraction)
     } else {
       return nil
     }
     guard let written else { return nil }
     description = written
+  }
+
+  /// The power of ten of the suffixes that are read but never written: `n`, `u`, `e3`, `E-2`.
+  private static func exponent(of suffix: String) -> Int? {
+    if suffix.first == "e" || suffix.first == "E" {
+      return Int8(suffix.dropFirst()).map { Int($0) }
+    }
+    return ["n": -9, "u": -6][suffix]
   }
 
   /// The value in thousandths.

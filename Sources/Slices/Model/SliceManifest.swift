@@ -69,6 +69,7 @@ public struct SliceManifest: Hashable, Sendable {
         "access", "cannot be enforced with overlay none, whose packets Starling does not carry")
     }
     spec.refuseUnknownFields()
+    reader.ignore(["status"])
     reader.refuseUnknownFields()
     checkMembers(spec)
   }
@@ -156,6 +157,12 @@ public enum Manifest: Hashable, Sendable {
 
   public static let apiVersion = "starling.dev/v1alpha1"
   static let kinds = [SliceManifest.kind]
+  /// What kubectl, Helm and Kustomize add: the other fields of `ObjectMeta` in the Kubernetes API.
+  private static let objectMetadata = [
+    "annotations", "creationTimestamp", "deletionGracePeriodSeconds", "deletionTimestamp",
+    "finalizers", "generateName", "generation", "labels", "managedFields", "namespace",
+    "ownerReferences", "resourceVersion", "selfLink", "uid",
+  ]
 
   public init(_ document: Value) throws(ManifestError) {
     let errors = FieldErrors()
@@ -202,6 +209,7 @@ public enum Manifest: Hashable, Sendable {
     }
     let name = metadata.label("name")
     if metadata.isAbsent("name") { metadata.missing("name", allowed: NameRules.labelRule) }
+    metadata.ignore(objectMetadata)
     metadata.refuseUnknownFields()
     return name ?? ""
   }

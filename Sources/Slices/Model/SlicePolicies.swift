@@ -31,7 +31,7 @@ extension PolicyPort {
   static func readList(_ reader: inout FieldReader) -> [PolicyPort] {
     var ports: [PolicyPort] = []
     for (value, path) in reader.list("ports", limit: ServiceExport.portLimit) {
-      let map: Value = value.integer.map { ["port": .integer($0)] } ?? value
+      let map: Value = value.fields == nil ? ["port": value] : value
       var item = FieldReader(map, at: path, errors: reader.errors)
       let port = item.integer("port", in: 1...65535)
       if item.isAbsent("port") { item.missing("port", allowed: "1 to 65535") }
@@ -98,7 +98,7 @@ public struct SliceRotation: Hashable, Sendable {
 extension SliceRotation: SliceSection {
   init(reading reader: inout FieldReader) {
     interval =
-      reader.parsed("interval", allowed: TimeSpan.rule) { TimeSpan($0) } ?? Self.defaultInterval
+      reader.duration("interval") ?? Self.defaultInterval
     if !Self.intervals.contains(interval) {
       reader.report(
         "interval", "\(interval) is out of range",
@@ -107,7 +107,7 @@ extension SliceRotation: SliceSection {
     }
     let longest = TimeSpan(milliseconds: interval.milliseconds / 2)
     overlap =
-      reader.parsed("overlap", allowed: TimeSpan.rule) { TimeSpan($0) }
+      reader.duration("overlap")
       ?? min(Self.defaultOverlap, longest)
     if overlap < Self.minimumOverlap || overlap > longest {
       reader.report(
@@ -248,7 +248,7 @@ public struct SliceDNS: Hashable, Sendable {
 
 extension SliceDNS: SliceSection {
   init(reading reader: inout FieldReader) {
-    ttl = reader.parsed("ttl", allowed: TimeSpan.rule) { TimeSpan($0) } ?? Self.defaultTTL
+    ttl = reader.duration("ttl") ?? Self.defaultTTL
     if !Self.ttls.contains(ttl) || ttl.milliseconds % 1000 != 0 {
       reader.report("ttl", "\(ttl) is out of range", allowed: "0s to 5s in whole seconds")
       ttl = Self.defaultTTL

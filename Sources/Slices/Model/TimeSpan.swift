@@ -16,29 +16,39 @@ public struct TimeSpan: Hashable, Comparable, Sendable, CustomStringConvertible 
     ("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1),
   ]
 
-  /// Parses a time span. Returns `nil` unless the text is numbers with units, each unit once, from the greatest to the
-  /// smallest.
+  /// Parses what Kubernetes takes as a duration (Go's `time.ParseDuration`), and days. Returns `nil` for a negative
+  /// span, and for one that is not a whole number of milliseconds.
   public init?(_ text: some StringProtocol) {
-    var total: Int64 = 0
-    var rest = Array(text.utf8)[...]
-    var last = Int64.max
-    guard !rest.isEmpty, rest.count <= 32 else { return nil }
+    guard text.utf8.count <= 32 else { return nil }
+    var rest = String(text).dropFirst(text.first == "+" ? 1 : 0)
+    guard !rest.isEmpty else { return nil }
+    if rest == "0" { rest = "" }
+    var nanoseconds: Int128 = 0
     while !rest.isEmpty {
-      let digits = rest.prefix { (48...57).contains($0) }
-      rest = rest.dropFirst(digits.count)
-      let letters = rest.prefix { !(48...57).contains($0) }
-      rest = rest.dropFirst(letters.count)
-      let name = String(decoding: letters, as: UTF8.self)
-      guard let count = Int64(String(decoding: digits, as: UTF8.self)),
-        let unit = Self.units.first(where: { $0.name == name }), unit.milliseconds < last
+      let number = rest.prefix { "0123456789.".contains($0) }
+      let name = rest.dropFirst(number.count).prefix(while: \.isLetter)
+      rest = rest.dropFirst(number.count + name.count)
+      let parts = number.split(separator: ".", omittingEmptySubsequences: false)
+      guard parts.count <= 2, let digits = Int64(parts.joined()),
+        let unit = Self.nanoseconds(inUnit: name)
       else { return nil }
-      last = unit.milliseconds
-      let (product, overflow) = count.multipliedReportingOverflow(by: unit.milliseconds)
-      let (sum, carry) = total.addingReportingOverflow(product)
-      guard !overflow, !carry else { return nil }
-      total = sum
+      let scale = parts.dropFirst().joined().reduce(Int128(1)) { scale, _ in scale * 10 }
+      let (part, remainder) = (Int128(digits) * unit).quotientAndRemainder(dividingBy: scale)
+      guard remainder == 0 else { return nil }
+      nanoseconds += part
+    }
+    guard nanoseconds % 1_000_000 == 0, let total = Int64(exactly: nanoseconds / 1_000_000) else {
+      return nil
     }
     milliseconds = total
+  }
+
+  private static func nanoseconds(inUnit name: Substring) -> Int128? {
+    switch name {
+    case "ns": 1
+    case "us", "\u{b5}s", "\u{3bc}s": 1000
+    default: units.first { $0.name == name }.map { Int128($0.milliseconds) * 1_000_000 }
+    }
   }
 
   public static func < (a: TimeSpan, b: TimeSpan) -> Bool { a.milliseconds < b.milliseconds }
