@@ -9,11 +9,25 @@ public struct JoinAttempt: Sendable {
   public var request: JoinRequest
   /// Grants from the root's first one down to the token's.
   public var chain: [Changeset]
+  /// A second request, of a token that is older than its grant. It names the token's key instead of the grant.
+  public private(set) var reserved: JoinRequest?
 
   public init(request: JoinRequest, chain: [Changeset]) {
     self.request = request
     self.chain = chain
   }
+
+  /// Also asks with a key that an admin may make the join key of a grant later.
+  public mutating func reserve(with key: Signer, clusterSet: Digest) {
+    reserved = key.publicKey.tokenName.map {
+      JoinRequest(token: $0, subject: request.subject, clusterSet: clusterSet, signedBy: key)
+    }
+  }
+}
+
+extension PublicKey {
+  /// A join key in the place of a grant's ID: both have 32 bytes.
+  var tokenName: Digest? { Digest(hex: hex) }
 }
 
 /// Results of join requests, for people and counters.
@@ -43,9 +57,14 @@ struct Joining: Sendable {
   var checked = Admission.empty
   /// When the next refusal of another peer is reported: a holder of a token can send many requests.
   var nextReport = Instant.zero
+  /// The IDs of tokens by their join keys.
+  var tokensByKey: [Digest: Digest] = [:]
+  /// When `tokensByKey` may be built again: that reads all grants, and any stranger can ask for it.
+  var nextIndexing = Instant.zero
 
   static let relayLimit = 64
   static let askerLimit = 4
+  static let indexingInterval: Duration = .seconds(1)
   static let reportInterval: Duration = .seconds(10)
   /// How long a sponsor has to answer: shorter than the time after which a joining peer asks again.
   static let sponsorTimeout: Duration = .seconds(4)

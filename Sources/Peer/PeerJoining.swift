@@ -11,6 +11,8 @@ extension Peer {
   /// The messages that a joining peer sends first on a connection to a seed, in one frame; empty: nothing.
   public var joinMessages: [PeerMessage] {
     guard let attempt = joining.attempt, !joining.isRefused else { return [] }
+    // Only the first refusal is read, and that of a reserved key says more.
+    if let reserved = attempt.reserved { return [.join(reserved), .join(attempt.request)] }
     return (attempt.chain.isEmpty ? [] : [.introduce(attempt.chain)]) + [.join(attempt.request)]
   }
 
@@ -25,6 +27,9 @@ extension Peer {
       decide(request, from: .connection(connection), now: now, effects: &effects)
     case .joinRefused(let token, let reason):
       // An admin's decision about a key is not known to be final.
+      if joining.attempt?.reserved != nil {
+        return effects.append(.event(.joining(.delayed(reason))))
+      }
       guard let attempt = joining.attempt, !joining.isRefused, token == attempt.request.token,
         token != configuration.genesis.id
       else { return }
@@ -79,7 +84,8 @@ extension Peer {
     _ request: JoinRequest, from asker: JoinAsker, now: Now, effects: inout [Effect]
   ) {
     let clusterSet = configuration.genesis.id
-    let token = request.token == clusterSet ? nil : state.grant(request.token)
+    if request.token != clusterSet, tokenGrant(request.token) == nil { indexTokens(now) }
+    let token = request.token == clusterSet ? nil : tokenGrant(request.token)
     guard let key = request.token == clusterSet ? request.subject : token?.grant.joinKey else {
       return reply(.refused("This peer does not know the token yet."), to: asker, &effects)
     }
@@ -99,6 +105,21 @@ extension Peer {
     } else if case .connection(let connection) = asker {
       relay(request, to: token.grant.subject, for: connection, now: now, effects: &effects)
     }
+  }
+
+  /// The grant that a request names by its ID or by its join key.
+  private func tokenGrant(_ name: Digest) -> GrantState? {
+    state.grant(name) ?? joining.tokensByKey[name].flatMap { state.grant($0) }
+  }
+
+  private mutating func indexTokens(_ now: Now) {
+    guard now.instant >= joining.nextIndexing else { return }
+    joining.nextIndexing = now.instant + Joining.indexingInterval
+    var index: [Digest: Digest] = [:]
+    for entry in state.grants() {
+      if let name = entry.grant.joinKey?.tokenName, index[name] == nil { index[name] = entry.id }
+    }
+    joining.tokensByKey = index
   }
 
   /// What follows from the signed state alone; `nil`: the sponsor has to decide.
@@ -253,9 +274,8 @@ extension Peer {
         request: request, connection: connection, due: now.instant + Joining.sponsorTimeout))
     joining.checked = admitted
     // The token may be news to the sponsor.
-    let chain = (state.chain(of: request.token) + [request.token]).compactMap {
-      state.changeset($0)
-    }
+    let token = tokenGrant(request.token)?.id ?? request.token
+    let chain = (state.chain(of: token) + [token]).compactMap { state.changeset($0) }
     effects.append(.frame(to: node, .introduce(chain)))
     effects.append(.frame(to: node, .join(request)))
   }
@@ -270,7 +290,7 @@ extension Peer {
 
   /// `nil`: the sponsor has time left.
   private func answerRelayed(_ entry: RelayedRequest, now: Now) -> PeerMessage? {
-    guard let token = state.grant(entry.request.token),
+    guard let token = tokenGrant(entry.request.token),
       case .enrol(let cluster)? = token.grant.capabilities.first
     else { return .refused("The token is no longer known.") }
     if let answer = answer(to: entry.request, token, cluster) { return answer }
@@ -281,7 +301,7 @@ extension Peer {
   mutating func relayRefusal(
     _ token: Digest, _ reason: String, from sender: NodeID, effects: inout [Effect]
   ) {
-    guard let sponsor = state.grant(token)?.grant.subject, crypto.nodeID(of: sponsor) == sender
+    guard let sponsor = tokenGrant(token)?.grant.subject, crypto.nodeID(of: sponsor) == sender
     else { return }
     for entry in joining.relayed where entry.request.token == token {
       effects.append(.answer(entry.connection, .joinRefused(token: token, reason: reason)))

@@ -18,6 +18,11 @@ extension JoinAttempt {
         token: token.grant, subject: peer.publicKey, clusterSet: token.genesis.id,
         signedBy: key.signer),
       chain: token.chain)
+    if token.kind == .invitation, !token.reservedKey.isEmpty,
+      let reserved = SigningKey(seed: token.reservedKey)
+    {
+      reserve(with: reserved.signer, clusterSet: token.genesis.id)
+    }
   }
 }
 
@@ -35,17 +40,22 @@ extension PeerHost {
           "seeds": "\(token.seeds.joined(separator: ","))",
         ])
     }
-    let command = "starling admit \(identity.cluster) \(key.hex)"
-    setPhase(
-      .waiting,
-      "An admin has to admit this peer, here with `starling admit \(identity.cluster)`, or anywhere "
-        + "with `\(command)`.")
+    setPhase(.waiting, admissionAdvice(identity))
     logger.notice(
       "waiting to be admitted",
       metadata: [
         "clusterSet": "\(identity.genesis.name)", "cluster": "\(identity.cluster)",
-        "fingerprint": "\(key.fingerprint)", "command": "\(command)",
+        "fingerprint": "\(key.fingerprint)", "command": "\(admissionCommand(identity))",
       ])
+  }
+
+  private func admissionCommand(_ identity: PeerIdentity) -> String {
+    "starling admit \(identity.cluster) \(identity.key.publicKey.hex)"
+  }
+
+  private func admissionAdvice(_ identity: PeerIdentity) -> String {
+    "An admin has to admit this peer, here with `starling admit \(identity.cluster)`, or anywhere "
+      + "with `\(admissionCommand(identity))`."
   }
 
   private func question(_ identity: PeerIdentity) -> String {
@@ -88,9 +98,12 @@ extension PeerHost {
       setPhase(.unjoined, "The join request was refused. \(reason)")
       logger.error("join request refused", metadata: ["reason": "\(reason)"])
     case .delayed(let reason):
-      let detail = "\(question(joined.identity)) \(reason)"
-      guard currentPhase.0 == .joining, currentPhase.1 != detail else { return }
-      setPhase(.joining, detail)
+      let (phase, shown) = currentPhase
+      let detail =
+        (phase == .waiting ? admissionAdvice(joined.identity) : question(joined.identity))
+        + " \(reason)"
+      guard phase == .joining || phase == .waiting, shown != detail else { return }
+      setPhase(phase, detail)
       logger.notice("not joined yet", metadata: ["reason": "\(reason)"])
     case .enrolled, .turnedAway: break
     }

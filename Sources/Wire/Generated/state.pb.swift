@@ -496,6 +496,9 @@ nonisolated struct ProtoJoinToken: Sendable {
   /// from the root to that grant
   var chain: [ProtoSignedChangeset] = []
 
+  /// Ed25519 seed of a key whose grant is signed once the first peer is known
+  var reservedKey: Data = Data()
+
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
   init() {}
@@ -1332,7 +1335,7 @@ nonisolated extension ProtoChangesetBatch: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension ProtoJoinToken: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = _protobuf_package + ".JoinToken"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}genesis\0\u{1}cluster\0\u{1}seeds\0\u{3}private_key\0\u{1}grant\0\u{1}chain\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}genesis\0\u{1}cluster\0\u{1}seeds\0\u{3}private_key\0\u{1}grant\0\u{1}chain\0\u{3}reserved_key\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1346,6 +1349,7 @@ nonisolated extension ProtoJoinToken: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case 4: try { try decoder.decodeSingularBytesField(value: &self.privateKey) }()
       case 5: try { try decoder.decodeSingularBytesField(value: &self.grant) }()
       case 6: try { try decoder.decodeRepeatedMessageField(value: &self.chain) }()
+      case 7: try { try decoder.decodeSingularBytesField(value: &self.reservedKey) }()
       default: break
       }
     }
@@ -1370,6 +1374,9 @@ nonisolated extension ProtoJoinToken: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if !self.chain.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.chain, fieldNumber: 6)
     }
+    if !self.reservedKey.isEmpty {
+      try visitor.visitSingularBytesField(value: self.reservedKey, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1380,6 +1387,7 @@ nonisolated extension ProtoJoinToken: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if lhs.privateKey != rhs.privateKey {return false}
     if lhs.grant != rhs.grant {return false}
     if lhs.chain != rhs.chain {return false}
+    if lhs.reservedKey != rhs.reservedKey {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -6,7 +6,7 @@ public import Replication
 /// lets it in.
 public struct JoinToken: Sendable {
   public enum Kind: Sendable {
-    /// Holds no secret: an admin admits the peer by its key.
+    /// Has no grant: an admin admits the peer by its key, or signs a grant for `reservedKey` later.
     case invitation
     /// The sponsor that the token's grant names admits the first peer that proves to have the token.
     case sponsored
@@ -24,6 +24,9 @@ public struct JoinToken: Sendable {
   public var grant: Digest
   /// The chain of grants from the root's grant down to `grant`, in that order.
   public var chain: [Changeset]
+  /// Ed25519 seed, 32 bytes, in an invitation that was made before a sponsor was known; else empty. Release 0.2.0
+  /// ignores it.
+  public var reservedKey: [UInt8] = []
 
   public var kind: Kind {
     if privateKey.isEmpty { return .invitation }
@@ -50,7 +53,7 @@ public struct JoinToken: Sendable {
 
   public static let prefix = "starling-token-v1:"
   public static let maximumBytes = 1 << 20
-  static let maximumSeeds = 64
+  public static let maximumSeeds = 64
   /// Root changes, delegations, the token's own grant.
   static let maximumChain = 64
 
@@ -73,7 +76,8 @@ public struct JoinToken: Sendable {
   }
 
   private init(proto: ProtoJoinToken, crypto: Crypto) throws(WireError) {
-    guard [0, 32].contains(proto.privateKey.count) else { throw .malformed("token key") }
+    guard [0, 32].contains(proto.privateKey.count), [0, 32].contains(proto.reservedKey.count)
+    else { throw .malformed("token key") }
     guard !proto.cluster.isEmpty, proto.cluster.utf8.count <= 63 else {
       throw .malformed("cluster")
     }
@@ -86,6 +90,7 @@ public struct JoinToken: Sendable {
     privateKey = [UInt8](proto.privateKey)
     grant = try bytes32(proto.grant, "token grant")
     chain = []
+    reservedKey = [UInt8](proto.reservedKey)
     for signed in proto.chain {
       chain.append(try ChangesetCodec.changeset(signed, crypto: crypto))
     }
@@ -97,6 +102,7 @@ public struct JoinToken: Sendable {
     proto.cluster = cluster
     proto.seeds = seeds
     proto.privateKey = Data(privateKey)
+    proto.reservedKey = Data(reservedKey)
     proto.grant = Data(grant.bytes)
     proto.chain = chain.map(ChangesetCodec.proto)
     let encoded = Data(serialized(proto)).base64EncodedString()
