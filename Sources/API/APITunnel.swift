@@ -130,6 +130,8 @@ public struct APIExplanation: Codable, Hashable, Sendable {
     public var isUDP = false
     /// The addresses of a standalone cluster that may enter the slice; `nil` on Kubernetes.
     public var sources: [String]?
+    /// Those of them that are exported endpoints on the peer's own host.
+    public var hostEndpoints: [String]?
 
     public init() {}
   }

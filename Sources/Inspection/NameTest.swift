@@ -67,17 +67,28 @@ package struct NameTest {
       if let source, Prober.localAddresses.contains(source) {
         // Without --from the kernel chooses the source, as it does for an application.
         let prober = Prober(from: origin == nil ? nil : source)
-        (place, results) = (
-          origin ?? "this host", await prober.request(name, port: target.port, isUDP: target.isUDP)
-        )
+        let own = await prober.request(name, port: target.port, isUDP: target.isUDP)
+        let isExporter = (target.hostEndpoints ?? []).compactMap { IPAddress($0) }.contains(
+          where: Prober.localAddresses.contains)
+        // A host that serves does not have to be a client too.
+        if origin == nil, isExporter,
+          let lookup = own.first(where: { $0.check == "dns" && $0.outcome == .failed })
+        {
+          add(
+            .ok, "this host exports to the slice",
+            "note: its own resolver does not find the name (\(lookup.detail)), which only clients "
+              + "need; see docs/names.md, and test a client with --from", "")
+          (place, results) = ("the peer's host", try await probeFromPeer(client))
+        } else {
+          (place, results) = (origin ?? "this host", own)
+        }
       } else {
         if let source {
           add(
             .skipped, "packets leave from \(source)", "this host does not have that address",
             "Run the command there.")
         }
-        let query = "/v1/probe?name=\(PeerAddress.percentEncoded(name))"
-        (place, results) = ("the peer's host", try await client.get(query, as: [ProbeResult].self))
+        (place, results) = ("the peer's host", try await probeFromPeer(client))
       }
     } else if let origin {
       (place, results) = (origin, try await request(from: origin, target))
@@ -103,6 +114,11 @@ package struct NameTest {
     }
     return results.contains { $0.check != "dns" && $0.outcome == .passed }
       ? "the service answered \(place)" : nil
+  }
+
+  private func probeFromPeer(_ client: PeerClient) async throws -> [ProbeResult] {
+    try await client.get(
+      "/v1/probe?name=\(PeerAddress.percentEncoded(name))", as: [ProbeResult].self)
   }
 
   private func request(from origin: String, _ target: APIExplanation.Target) async throws

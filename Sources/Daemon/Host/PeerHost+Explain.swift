@@ -1,6 +1,7 @@
 public import API
 internal import Base
 internal import Diagnosis
+internal import DiagnosisIO
 internal import Peer
 internal import PeerIO
 internal import Replication
@@ -68,9 +69,13 @@ extension PeerHost {
     out.clusters = [examiner.cluster] + known.service.clusters
     (out.slice, out.service) = (known.slice.name, "\(known.service.service)")
     (out.port, out.isUDP) = (known.port?.port ?? 0, known.port?.transport == .udp)
-    out.sources = examiner.platform?.hostSlices?.filter { $0.slice == known.slice.name }.flatMap(
-      \.sources
-    ).map(\.description)
+    guard let slices = examiner.platform?.hostSlices?.filter({ $0.slice == known.slice.name })
+    else { return out }
+    out.sources = slices.flatMap(\.sources).map(\.description)
+    out.hostEndpoints = Prober.localAddresses.intersection(
+      slices.flatMap(\.endpoints).map(\.target)
+    )
+    .map(\.description).sorted()
     return out
   }
 }
