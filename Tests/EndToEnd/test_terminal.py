@@ -9,6 +9,7 @@ import unicodedata
 import unittest
 
 from lab import clusters
+from lab.member_key import RootKey, block, write
 
 # Sets the title, clears the screen, forges a line, turns text around, hides characters.
 HOSTILE = (
@@ -24,13 +25,18 @@ class TextFromOthers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.lab = clusters.Lab(isolated=False)
-        cls.lab.cli("init", "--name", "text", "--out", cls.lab.directory / "admin")
+        cls.lab.cli("init", "--name", "text", "--out", cls.lab.directory / "admin", "--no-passphrase")
         cls.peer = cls.lab.cluster("one")
         cls.peer.start(cls.lab.cli("token", "create", "--cluster", "one").strip())
         cls.peer.wait_joined()
         key = cls.lab.cli("key", "new", "--out", cls.lab.directory / "other.key").strip()
-        cls.peer.cli("grant", key, "--capability", "slice:b\x1b[2J*", "-m", HOSTILE)
-        cls.peer.cli("token", "create", "--cluster", "two", "--label", f"note={HOSTILE}")
+        cls.peer.cli("grant", key, "--capability", "read", "-m", HOSTILE)
+        # Earlier releases signed such labels and capabilities.
+        signed = RootKey(cls.lab.directory / "admin" / "root.key", cls.peer).changeset(
+            writes=[write("cluster/two", {"labels": {"note": HOSTILE}})],
+            grant=block(1, bytes.fromhex(key)) + block(2, b"slice:b\x1b[2J*"))
+        results = cls.peer.api("/v1/changesets", block(1, signed))["results"]
+        assert [result["outcome"] for result in results] == ["accepted"], results
 
     @classmethod
     def tearDownClass(cls):

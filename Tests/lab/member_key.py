@@ -3,9 +3,12 @@
 import base64
 import hashlib
 import os
+import pathlib
 import re
 import subprocess
 import time
+
+from . import clusters
 
 PREFIX = b"starling/changeset/v1\0"
 # An Ed25519 private key in PKCS #8 (RFC 8410) is this and its 32 bytes.
@@ -97,15 +100,28 @@ class MemberKey:
             ["openssl", "pkeyutl", "-sign", "-rawin", "-inkey", str(self.file), "-in", str(path)],
             check=True, capture_output=True).stdout
 
-    def changeset(self, writes=(), floors=(), milliseconds=None, scope=""):
-        """A `SignedChangeset`."""
+    def changeset(self, writes=(), floors=(), milliseconds=None, scope="", grant=b""):
+        """A `SignedChangeset`. `grant`: an encoded `Grant` that it makes."""
         now = int(time.time() * 1000) if milliseconds is None else milliseconds
         body = number(1, 1) + block(2, self.cluster_set)
         body += (block(3, scope.encode()) if scope else b"") + block(4, self.grant)
         body += block(5, self.public) + number(6, now << 16 | os.urandom(2)[0])
         body += b"".join(block(7, entry) for entry in writes)
+        body += block(8, grant) if grant else b""
         body += b"".join(block(9, entry) for entry in floors)
         return block(1, body) + block(2, block(2, self.sign(PREFIX + body)))
+
+
+class RootKey(MemberKey):
+    """Signs as the first root what `starling` refuses to sign."""
+
+    def __init__(self, file: pathlib.Path, peer: clusters.Cluster) -> None:
+        """`file`: the root key, without a passphrase."""
+        seed = bytes.fromhex(file.read_text().split("\nseed: ")[1][:64])
+        super().__init__("root", seed, peer, file.with_suffix(".pem"))
+
+    def find_grant(self, peer: clusters.Cluster) -> bytes:
+        return self.cluster_set
 
 
 def identity(changeset):

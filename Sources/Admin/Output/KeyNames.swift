@@ -1,5 +1,5 @@
 public import API
-internal import Base
+public import Base
 internal import Replication
 internal import Slices
 
@@ -15,8 +15,7 @@ public struct KeyNames: Sendable {
     for key in grants.first?.rootKeys ?? [] { names[key] = "root" }
     for grant in grants where grant.state == .valid || grant.state == .expired {
       guard let key = grant.subject, names[key] == nil else { continue }
-      let word = String(grant.message.prefix { $0 != " " }.dropFirst())
-      if grant.message.hasPrefix("@"), NameRules.isLabel(word) { names[key] = word }
+      names[key] = Self.name(in: grant.message)
       for case .own(let cluster) in grant.capabilities { names[key] = "cluster/\(cluster)" }
     }
     for name in names.values { counts[name, default: 0] += 1 }
@@ -24,6 +23,21 @@ public struct KeyNames: Sendable {
 
   public init(_ client: PeerClient) async throws {
     self.init(try await client.get("/v1/grants", as: APIGrants.self).grants)
+  }
+
+  private static func name(in message: String) -> String? {
+    let word = String(message.prefix { $0 != " " }.dropFirst())
+    return message.hasPrefix("@") && NameRules.isLabel(word) ? word : nil
+  }
+
+  /// Returns the message of a grant. Only `name` names the key, also for earlier releases.
+  ///
+  /// - Parameter reason: empty: none was given.
+  public static func message(granting key: PublicKey, name: String?, reason: String) -> String {
+    let standard = "grant to \(key.short)"
+    if let name { return "@\(name) \(reason.isEmpty ? standard : reason)" }
+    if reason.isEmpty { return standard }
+    return Self.name(in: reason) == nil ? reason : "\(standard): \(reason)"
   }
 
   func name(_ key: PublicKey) -> String {

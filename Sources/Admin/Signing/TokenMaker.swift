@@ -62,14 +62,12 @@ public struct TokenRequest: Hashable, Sendable {
   }
 
   func check() throws(AdminError) {
-    guard NameRules.isLabel(cluster) else {
-      throw .usage(
-        "the cluster's name \"\(cluster)\" is invalid",
-        fix: "Allowed: \(NameRules.labelRule).")
-    }
-    for seed in seeds where !NameRules.isHostPort(seed) {
-      throw .usage(
-        "the seed \"\(seed)\" is not host:port", fix: "For example peer.example.com:7946.")
+    try ArgumentRules.check(name: cluster, "the cluster's name")
+    if let sponsor { try ArgumentRules.check(name: sponsor, "the sponsor's name") }
+    try ArgumentRules.check(labels: labels)
+    for seed in seeds { try ArgumentRules.check(address: seed, "the seed") }
+    guard seeds.count <= JoinToken.maximumSeeds else {
+      throw .usage("a token has at most \(JoinToken.maximumSeeds) seeds, not \(seeds.count)")
     }
     guard (1000...30 * 86_400_000).contains(lifetimeMilliseconds) else {
       throw .usage("--ttl has to be from 1s to 720h")

@@ -40,7 +40,9 @@ struct TrafficOptions: ParsableArguments {
   @OptionGroup var output: OutputOptions
 
   func test() throws -> TrafficTest {
-    TrafficTest(
+    if let slice { try ArgumentRules.check(name: slice, "the slice's name") }
+    if let namespace { try ArgumentRules.check(name: namespace, "the namespace") }
+    return TrafficTest(
       try own.session(of: context.first), contexts: context, slice: slice, namespace: namespace,
       format: output.output)
   }

@@ -72,8 +72,8 @@ struct GrantCommand: AsyncParsableCommand {
       subject: subject.key, capabilities: Set(capability.map(\.capability)).sorted(),
       notAfterMilliseconds: notAfter.map { session.now.milliseconds + $0.milliseconds },
       delegationDepth: delegate)
-    let reason = message.isEmpty ? "grant to \(subject.key.short)" : message
-    let text = name.map { "@\($0) \(reason)" } ?? reason
+    try ArgumentRules.check(capabilities: grant.capabilities)
+    let text = KeyNames.message(granting: subject.key, name: name, reason: message)
     try await session.withPeer { client in
       let state = try await session.signingState(client)
       let (changeset, choice) = try session.sign(

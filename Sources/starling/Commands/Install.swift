@@ -1,6 +1,7 @@
 import Admin
 import ArgumentParser
 import InstallerIO
+import Slices
 
 struct Install: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -81,6 +82,11 @@ struct Install: AsyncParsableCommand {
   }
 
   func run() async throws {
+    try ArgumentRules.check(name: slice, "the slice's name")
+    for entry in address { try ArgumentRules.check(address: entry, "the address") }
+    if let storageClass, !storageClass.isEmpty, !NameRules.isDomain(storageClass) {
+      throw ValidationError("--storage-class takes lower-case letters, digits, dashes and dots.")
+    }
     var installation = Installation(
       try common.session(),
       InstallRequest(

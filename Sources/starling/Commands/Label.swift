@@ -18,7 +18,7 @@ struct Label: AsyncParsableCommand {
   @OptionGroup var common: CommonOptions
 
   func run() async throws {
-    try await common.session().label(
-      cluster: cluster, Dictionary(labels.map { ($0.name, $0.value) }) { $1 }, change.request())
+    let session = try common.session()
+    try await session.label(cluster: cluster, labels.byName(session), change.request())
   }
 }

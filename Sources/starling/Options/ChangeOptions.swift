@@ -1,6 +1,7 @@
 import Admin
 import ArgumentParser
 import Base
+import Console
 
 /// Flags of commands that sign a change and send it.
 struct ChangeOptions: ParsableArguments {
@@ -77,5 +78,19 @@ struct LabelArgument: ExpressibleByArgument {
     }
     name = String(argument[..<equals])
     value = String(argument[argument.index(after: equals)...])
+  }
+}
+
+extension [LabelArgument] {
+  /// The values by name. Of two values for one name the last counts, with a warning.
+  func byName(_ session: AdminSession) -> [String: String] {
+    var out: [String: String] = [:]
+    for label in self {
+      if let first = out.updateValue(label.value, forKey: label.name), first != label.value {
+        session.note(
+          "warning: the label \"\(label.name)\" is given twice; \"\(first)\" is not used")
+      }
+    }
+    return out
   }
 }
