@@ -29,6 +29,9 @@ struct Starling: AsyncParsableCommand {
       A passphrase comes from --passphrase-file, STARLING_PASSPHRASE_FILE, STARLING_PASSPHRASE or \
       the terminal. NO_COLOR turns colours off.
 
+      Without a terminal, `drain`, `cosign` and a change that can end traffic need --yes. With \
+      STARLING_UNATTENDED=1 they do not, as in release 0.1.0.
+
       Exit status:
       \(ExitStatus.allCases.map { "  \($0.rawValue)  \($0.summary)" }.joined(separator: "\n"))
       """,

@@ -45,6 +45,7 @@ extension AdminSession {
           try state.choice(
             for: try signingKey().publicKey, needs: [.hold(.admit), .give(.own(request.cluster))],
             under: request.under, now: now))
+        Founders(context, of: state.clusterSet).forget()
         if let file = request.file { return try write(changeset, choice, state, to: file) }
         try Delivery.check(choice, how: "starling admit \(request.cluster) \(key.hex)")
         let report = try await Delivery(self).send([changeset], outbox: state.outbox, to: client)
@@ -73,6 +74,7 @@ extension AdminSession {
       of: key, request, state,
       try GrantChoice(genesis: genesis, key: try signingKey().publicKey))
     try write(changeset, choice, state, to: file)
+    Founders(context, of: genesis.id).forget()
     remember(key, of: request.cluster, state)
   }
 
@@ -86,7 +88,7 @@ extension AdminSession {
       status.cluster = try await invite(request, client)
       status.phase = .waiting
     }
-    guard status.phase == .waiting else {
+    guard status.phase == .waiting || hasFounded(status) else {
       throw AdminError(
         .failed,
         "the peer at \(client.address) does not wait for admission: its phase is \(status.phase)",
@@ -122,14 +124,19 @@ extension AdminSession {
   private func admission(
     of key: PublicKey, _ request: AdmissionRequest, _ state: SigningState, _ choice: GrantChoice
   ) throws(AdminError) -> (Changeset, GrantChoice) {
-    let path = SlicePath.cluster(request.cluster).text
-    let isKnown = state.snapshot.table.value(path) != nil
     var builder = try state.builder(choice, signer: try signingKey().signer, now: now)
-    let changeset = try builder.changeset(
+    return (try admission(of: key, to: request.cluster, state, &builder), choice)
+  }
+
+  func admission(
+    of key: PublicKey, to cluster: String, _ state: SigningState, _ builder: inout ChangesetBuilder
+  ) throws(AdminError) -> Changeset {
+    let path = SlicePath.cluster(cluster).text
+    let isKnown = state.snapshot.table.value(path) != nil
+    return try builder.changeset(
       writes: isKnown ? [] : [RegisterWrite(path: path, value: .map(fields: [:]))],
-      grant: Grant(subject: key, capabilities: [.own(request.cluster)]),
-      message: "admit a peer of \(request.cluster)", after: state.snapshot)
-    return (changeset, choice)
+      grant: Grant(subject: key, capabilities: [.own(cluster)]),
+      message: "admit a peer of \(cluster)", after: state.snapshot)
   }
 
   /// With what was signed before: the peer may not have it.
@@ -141,7 +148,7 @@ extension AdminSession {
     note(signingHint(choice, file))
   }
 
-  private func remember(_ key: PublicKey, of cluster: String, _ state: SigningState) {
+  func remember(_ key: PublicKey, of cluster: String, _ state: SigningState) {
     let known = KnownPeers(context, of: state.clusterSet)
     let entry = KnownPeers.Entry(cluster: cluster, key: key)
     if !known.entries.contains(entry) { known.save(known.entries + [entry]) }

@@ -54,6 +54,9 @@ extension AdminSession {
     _ request: ChangeRequest, plan: (RegisterSnapshot) throws(AdminError) -> ChangePlan
   ) async throws {
     try await withPeer { client in
+      if request.destination == .peer {
+        try await admitFirstPeer(client, awaitsOthers: request.wait != nil)
+      }
       var state = try await signingState(client)
       var shown = try plan(state.snapshot)
       if request.ifUnchanged { try shown.check(unchanged: request.bases) }
@@ -66,7 +69,8 @@ extension AdminSession {
       let asked = try confirm(
         "Sign and send this?", isConfirmed: request.isConfirmed,
         isOptional: !request.needsConfirmation
-          && !(request.destination == .peer && shown.endsTraffic))
+          && !(request.destination == .peer && shown.endsTraffic),
+        allowsUnattended: !request.needsConfirmation)
       let key = try signingKey()
       if asked || request.ifUnchanged {
         state = try await signingState(client)
@@ -177,15 +181,23 @@ extension AdminSession {
 extension AdminSession {
   /// Asks at the terminal. Without one: goes on where that `isOptional`, else wants `--yes`.
   ///
+  /// - Parameter allowsUnattended: release 0.1.0 went on here without a terminal, and `STARLING_UNATTENDED=1` still does.
   /// - Returns: whether the user was asked.
   @discardableResult
   public func confirm(
-    _ question: String, isConfirmed: Bool, isOptional: Bool = false
+    _ question: String, isConfirmed: Bool, isOptional: Bool = false, allowsUnattended: Bool = false
   ) throws(AdminError) -> Bool {
     if isConfirmed { return false }
     guard Terminal.isTerminal(.error), Terminal.isTerminal(.output) else {
       if isOptional { return false }
-      throw .usage("the command needs a confirmation; nothing was sent", fix: "Use --yes.")
+      if allowsUnattended, ["1", "true"].contains(environment["STARLING_UNATTENDED"] ?? "") {
+        return false
+      }
+      let fix: TerminalText =
+        allowsUnattended
+        ? "Use --yes. For a script that was written for release 0.1.0, set STARLING_UNATTENDED=1."
+        : "Use --yes."
+      throw .usage("the command needs a confirmation; nothing was sent", fix: fix)
     }
     let answer = Terminal.ask("\(question) [y/N] ", echo: true) ?? ""
     guard ["y", "yes"].contains(answer.lowercased()) else {

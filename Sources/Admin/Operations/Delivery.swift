@@ -147,6 +147,11 @@ extension DeliveryReport {
 
   /// Fails if it was waited for and did not arrive everywhere.
   public func checkArrival() throws(AdminError) {
+    guard total != 0 else {
+      throw AdminError(
+        .timedOut, "the change is in force nowhere: no cluster has an admitted peer",
+        fix: "The peer keeps the change. `starling status` shows how to admit the peer.")
+    }
     if let missing, !missing.isEmpty {
       throw AdminError(
         .timedOut, "timed out; not stored yet in: \(missing.joined(separator: ", "))",

@@ -26,7 +26,9 @@ extension AdminSession {
         note("cluster \(cluster) is already \(isDrained ? "drained" : "in use")")
       } else {
         if !request.format.isStructured { print(chosen.text(style: output)) }
-        try confirm("Sign and send this?", isConfirmed: request.isConfirmed, isOptional: !isDrained)
+        try confirm(
+          "Sign and send this?", isConfirmed: request.isConfirmed, isOptional: !isDrained,
+          allowsUnattended: true)
         // The period starts after the answer.
         chosen = try plan()
       }
@@ -44,12 +46,12 @@ extension AdminSession {
   public func label(cluster: String, _ labels: [String: String], _ request: ChangeRequest)
     async throws
   {
-    guard labels.allSatisfy({ LabelRules.isKey($0.key) && LabelRules.isValue($0.value) }) else {
-      throw AdminError.usage("labels have to be valid Kubernetes labels")
-    }
+    try ArgumentRules.check(labels: labels.filter { !$0.value.isEmpty })
     try await changeAdmission("label cluster \(cluster)", request) { snapshot in
       var fields = try snapshot.admission(of: cluster)
       var all = try ClusterAdmission(.map(fields: fields)).labels
+      // An invalid label that an earlier release stored can be removed.
+      try ArgumentRules.check(labels: labels.filter { all[$0.key] == nil })
       for (name, value) in labels { all[name] = value.isEmpty ? nil : value }
       fields["labels"] = .map(fields: all.mapValues { .string($0) })
       _ = try ClusterAdmission(.map(fields: fields))

@@ -124,6 +124,8 @@ extension AdminSession {
         self, wait: request.wait, showsProgress: !request.format.isStructured)
       var report = try await delivery.send([changeset], outbox: state.outbox, to: client)
       report.trafficLoss = loss
+      // The last cluster leaves none to wait for.
+      if report.total == 0 { (report.confirmed, report.total, report.inForce) = (nil, nil, nil) }
       try print(report, request.format) {
         "\(report.progressLine ?? "changeset \(changeset.id.short) accepted")\n"
       }

@@ -36,7 +36,13 @@ extension AdminSession {
   ) throws(AdminError) {
     let text = made.token.text
     if let file { try TextFile.write(Array((text + "\n").utf8), to: file) }
-    if made.notAfter == nil {
+    note("the peer needs release \(JoinWork.firstRelease) or later: 0.1.0 calls this token invalid")
+    if !made.token.reservedKey.isEmpty {
+      note(
+        "this token is a secret. It becomes valid when `apply` or `token create` admits the first "
+          + "peer; after `starling admit`, admit this one too: starling admit \(made.token.cluster)"
+      )
+    } else if made.notAfter == nil {
       note(
         "this token holds no secret: start the peer with it, then admit the peer: "
           + "starling admit \(made.token.cluster)")
@@ -123,6 +129,9 @@ extension AdminSession {
 
 /// `starling join`.
 public enum JoinWork {
+  /// The first release whose peers understand the tokens of this one.
+  static let firstRelease = "0.2.0"
+
   /// The token itself, `@file`, or `-`.
   public static func token(_ argument: String) throws(AdminError) -> String {
     var text = argument
@@ -163,8 +172,13 @@ extension AdminSession {
     _ token: String, _ client: PeerClient, wait: Duration?
   ) async throws -> APIJoinAnswer {
     let body = try OutputFormat.json.text(APIJoinRequest(token: token))
-    var answer = try await client.post(
-      "/v1/join", Array(body.utf8), mediaType: "application/json", as: APIJoinAnswer.self)
+    var answer: APIJoinAnswer
+    do {
+      answer = try await client.post(
+        "/v1/join", Array(body.utf8), mediaType: "application/json", as: APIJoinAnswer.self)
+    } catch let error as AdminError where error.status != .unreachable {
+      throw await releaseMismatch(of: token, client) ?? error
+    }
     guard let wait else { return answer }
     let clock = ContinuousClock()
     let end = clock.now + wait
@@ -182,5 +196,18 @@ extension AdminSession {
       try await Task.sleep(for: .milliseconds(100))
     }
     return answer
+  }
+
+  /// A peer of release 0.1.0 asks for a new token, which it would refuse too.
+  private func releaseMismatch(of token: String, _ client: PeerClient) async -> AdminError? {
+    guard let kind = try? JoinToken(token, crypto: .sodium).kind, kind != .bearer,
+      let status = try? await client.get("/v1/status", as: APIStatus.self),
+      status.phase == .unjoined, status.version.hasPrefix("0.1.")
+    else { return nil }
+    return AdminError(
+      .failed,
+      "the peer at \(client.address) runs release \(status.version), and this token needs "
+        + "\(JoinWork.firstRelease) or later",
+      fix: "Upgrade starlingd there, and use the same token again.")
   }
 }

@@ -80,10 +80,11 @@ extension AdminSession {
     if request.hasSecret, sponsor != nil { try checkSingleSignature(choice) }
     let state = SigningState(
       genesis: genesis, outbox: Outbox(context).changesets(of: genesis.id))
-    let made = try MadeToken(
+    var made = try MadeToken(
       request, genesis: genesis, choice: choice, chain: [],
       sponsor: request.hasSecret ? sponsor?.key : nil, signer: key.signer,
       snapshot: state.snapshot, nowMilliseconds: now.milliseconds)
+    if request.hasSecret, sponsor == nil, choice.threshold == 1 { try reserve(&made, for: request) }
     if let changeset = made.changeset { try Outbox(context).add(changeset) }
     return made
   }
@@ -94,6 +95,7 @@ extension AdminSession {
   ) async throws -> MadeToken {
     var request = request
     let key = try signingKey()
+    if request.hasSecret { try await admitFirstPeer(client, unless: request.cluster) }
     let state = try await signingState(client)
     let sponsor = request.hasSecret ? try await sponsor(of: request, client) : nil
     if request.seeds.isEmpty {

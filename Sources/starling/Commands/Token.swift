@@ -16,7 +16,9 @@ struct Token: AsyncParsableCommand {
         refused. One admitted peer, the token's sponsor, decides this, so its cluster has to be \
         reachable during the join. The next change that an admin signs seals the token.
 
-        In a ClusterSet without peers the token holds no secret: `starling admit` admits the first peer.
+        The first token of a ClusterSet holds no secret: `starling admit` admits its peer. So does \
+        the next `token create` or `apply` that reaches this peer on its Unix socket, while the token \
+        is valid. Tokens with --seed that you create before then become valid with it.
 
         Example:
           starling token create --cluster eu-1 --label tier=edge --location 50.11,8.68 > eu-1.token
@@ -54,7 +56,7 @@ struct Token: AsyncParsableCommand {
     func run() async throws {
       let session = try common.session()
       var request = token.request(for: cluster)
-      request.labels = Dictionary(label.map { ($0.name, $0.value) }, uniquingKeysWith: { $1 })
+      request.labels = label.byName(session)
       request.location = location.map { ($0.latitude, $0.longitude) }
       request.hasSecret = !noSecret
       if let out = token.out { try TextFile.checkIsNew(out) }
