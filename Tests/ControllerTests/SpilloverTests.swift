@@ -112,6 +112,41 @@ import Testing
     #expect(try selected() == "abbc")
   }
 
+  private mutating func tenPodsEach(weights: Value) throws {
+    for cluster in ["a", "b", "c"] { try export(cluster, ready: 10, of: 10) }
+    policy(["weights": weights])
+    _ = try selected() + selected(after: 300)
+  }
+
+  @Test(arguments: [(95, "c", "b"), (80, "c", "b"), (95, "b", "c")])
+  mutating func theReserveIsNotUsedWhileWeightedClustersSuffice(
+    weight: Int, failing: String, other: String
+  ) throws {
+    try tenPodsEach(weights: ["b": .integer(Int64(weight)), "c": .integer(Int64(100 - weight))])
+    try export(failing, ready: 0, of: 10)
+    #expect(try selected() == String(repeating: other, count: 10))
+  }
+
+  @Test mutating func theReserveReplacesEndpointsThatCarriedTraffic() throws {
+    try tenPodsEach(weights: ["b": 50, "c": 50])
+    try export("c", ready: 0, of: 10)
+    #expect(try selected() == "aaaabbbbbbbbbb")
+    policy(["weights": ["b": 95, "c": 5], "minReadyEndpoints": 12])
+    #expect(try selected() == "aabbbbbbbbbb")
+  }
+
+  @Test(arguments: ["b", "c"]) mutating func aDrainPrefersWeightedClusters(drained: String) throws {
+    try tenPodsEach(weights: ["b": 95, "c": 5])
+    var admission = ClusterAdmission(isDrained: true)
+    admission.drainPeriod = now..<now + 9_000
+    set("cluster/\(drained)", admission.value)
+    for _ in 0..<10 {
+      let letters = try selected()
+      #expect(!letters.contains("a") && letters.count >= 10, "\(letters)")
+    }
+    #expect(try !selected().contains(drained))
+  }
+
   @Test mutating func aDrainEmptiesAClusterInSteps() throws {
     var admission = ClusterAdmission(isDrained: true)
     admission.drainPeriod = now..<now + 9_000

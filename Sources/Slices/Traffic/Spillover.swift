@@ -40,13 +40,28 @@ struct Spillover {
     if isFailover, healthy.sum(\.offered) >= max(replaced, own.sum(\.offered) / 2 + 1) {
       own = healthy
     }
+    let isWeighted = first == 0 && !policy.weights.isEmpty
     var out =
-      first == 0 && !policy.weights.isEmpty
+      isWeighted
       ? weighted(own)
       : own.map { share($0, $0.offered, (isFailover ? "failover to " : "") + tiers[first].name) }
 
     let needed = max(replaced, minimum((isFailover ? own : tiers[first].pools).sum(\.usual)))
-    var missing = max(0, needed - own.sum(\.steady)) + own.sum(\.ready) - own.sum(\.offered)
+    var failed = max(0, needed - own.sum(\.steady))
+    var drained = own.sum(\.ready) - own.sum(\.offered)
+    if isWeighted {
+      // Endpoints that the weights leave idle carried no traffic, so the reserve does not replace them.
+      let usual = usualUse(of: tiers[first].pools)
+      let steady = zip(own, out).reduce(0) { $0 + min($1.0.steady, $1.1.count) }
+      failed = min(failed, max(0, minimum(usual.capacity) - steady, replaced - steady))
+      drained = min(drained, max(0, usual.selected - out.reduce(0) { $0 + $1.count }))
+      for (index, pool) in own.enumerated() where pool.offered == pool.ready {
+        let idle = min(drained, max(0, pool.offered - out[index].count))
+        out[index].count += idle
+        drained -= idle
+      }
+    }
+    var missing = failed + drained
     for tier in lenders(tiers[(first + 1)...], to: own) where missing > 0 {
       let count = min(missing, tier.pools.sum(\.offered))
       missing -= count
@@ -154,6 +169,18 @@ struct Spillover {
     return zip(pools, candidates.min { excess($0) < excess($1) } ?? []).map {
       share($0, $1, "weight \(policy.weights[$0.cluster] ?? 0)")
     }
+  }
+
+  /// While all clusters are whole: the number of endpoints that the weights select, and the number that they can keep busy.
+  private func usualUse(of pools: [Pool]) -> (selected: Int, capacity: Int) {
+    let whole = pools.filter { $0.usual > 0 }.map {
+      Pool($0.cluster, ready: $0.usual, Capacity(usual: $0.usual, steady: $0.usual), percent: 100)
+    }
+    let selected = weighted(whole).reduce(0) { $0 + $1.count }
+    let weights = whole.map { Double(policy.weights[$0.cluster] ?? 0) }
+    let sum = weights.reduce(0, +)
+    let most = zip(whole, weights).map { Double($0.usual) * sum / $1 }.min() ?? 0
+    return (selected, max(selected, Int(most)))
   }
 
   /// A share that exceeds its weight by this factor is as good as an exact one.
