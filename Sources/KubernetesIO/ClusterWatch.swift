@@ -167,6 +167,9 @@ package actor ClusterWatch {
     case .gone:
       watches[type]?.events.gone += 1
       logger.info("resource version expired (410); listing again", metadata: what)
+    case .wentBack:
+      logger.warning(
+        "resource versions went back, as after a restore of etcd; listing again", metadata: what)
     case .refused(let failure): fail("watch refused", why: "\(failure)", type)
     case .failed(let failure): fail("watch failed", why: "\(failure)", type)
     case .silent: logger.info("watch timed out; reconnecting", metadata: what)

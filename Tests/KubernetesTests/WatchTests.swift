@@ -86,6 +86,30 @@ private struct Watched {
     now = end
   }
 
+  /// The number of complete lists.
+  var lists: Int { events.count { if case .listed = $0 { true } else { false } } }
+
+  mutating func endWatch(_ failure: TransportFailure?) {
+    guard let call = stream?.call else { return }
+    stream = nil
+    handle(.ended(call, failure))
+  }
+
+  /// Follows some changes. Then the server is what it was before them, and changes in another way.
+  static func restored() -> Watched {
+    var world = Watched()
+    for name in ["a", "b"] { world.server.write(name, value: 1) }
+    let backup = world.server
+    world.handle(.start)
+    world.server.delete("a")
+    for name in ["b", "c", "d"] { world.server.write(name, value: 2) }
+    world.serve()
+    world.server = backup
+    world.server.write("e", value: 1)
+    world.changed = []
+    return world
+  }
+
   var isEqual: Bool {
     machine.store.objects.map(\.json)
       == server.objects.keys.sorted().map {
@@ -137,6 +161,50 @@ private struct Watched {
     #expect(world.events.contains(.gone) && world.isEqual && world.machine.store.count == 4)
   }
 
+  @Test(arguments: [nil, TransportFailure.unreachable("reset")])
+  func aRestoreIsNoticedWhenTheWatchEnds(failure: TransportFailure?) {
+    var world = Watched.restored()
+    world.endWatch(failure)
+    world.advance(.seconds(2))
+    #expect(world.events.contains(.wentBack) && world.isEqual && world.lists == 2)
+    #expect(world.changed.map(\.name).sorted() == ["a", "b", "c", "d", "e"])
+    world.server.write("f", value: 1)
+    world.serve()
+    #expect(world.isEqual && world.lists == 2)
+  }
+
+  @Test func aRestoreIsNoticedBehindASilentWatch() {
+    var world = Watched.restored()
+    world.advance(.seconds(102))
+    #expect(world.events.contains(.wentBack) && world.isEqual)
+  }
+
+  @Test func aRestoreIsNoticedInAnEvent() throws {
+    let tooLarge: JSON = [
+      "type": "ERROR",
+      "object": [
+        "kind": "Status", "code": 504, "reason": "Timeout",
+        "message": "Timeout: Too large resource version: 106, current: 103",
+      ],
+    ]
+    for line in [Watched.restored().server.bookmark().bytes, tooLarge.bytes + [0x0a]] {
+      var world = Watched.restored()
+      let call = try #require(world.stream?.call)
+      world.handle(.received(call, line))
+      world.advance(.seconds(1))
+      #expect(world.events.contains(.wentBack) && world.isEqual)
+    }
+  }
+
+  @Test func aServerThatWasAwayIsListedAgainThoughItsVersionsCaughtUp() {
+    var world = Watched.restored()
+    for value in Int64(0)..<10 { world.server.write("e", value: value) }
+    world.refusals = [CollectionServer.failure(503, "ServiceUnavailable")]
+    world.endWatch(.unreachable("reset"))
+    world.advance(.seconds(2))
+    #expect(world.isEqual && world.lists == 2)
+  }
+
   @Test func anExpiredTokenIsReadWithoutPages() {
     var world = Watched()
     for index in 0..<10 { world.server.write("s\(index)", value: 1) }
@@ -165,7 +233,7 @@ private struct Watched {
     #expect(world.machine.store.count == 1)
     world.advance(.seconds(1))
     world.serve()
-    #expect(world.isEqual && world.server.pagesServed == 1)
+    #expect(world.isEqual && world.lists == 1)
   }
 
   @Test func bookmarksMoveTheVersionOn() {
@@ -183,7 +251,7 @@ private struct Watched {
     }
     world.advance(.seconds(1))
     #expect(later.version > version && !world.events.contains(.gone))
-    #expect(world.stream?.version == later.version && world.server.pagesServed == 1)
+    #expect(world.stream?.version == later.version && world.lists == 1)
   }
 
   @Test func silenceEndsAWatch() {
@@ -193,8 +261,8 @@ private struct Watched {
     #expect(world.server.watchesOpened == 1)
     world.advance(.seconds(2))
     #expect(world.server.watchesOpened == 2 && world.events.contains(.silent))
-    #expect(world.server.pagesServed == 1)
-    // An idle hour costs a request every 100 seconds.
+    #expect(world.lists == 1)
+    // An idle hour costs a watch every 100 seconds.
     world.advance(.seconds(3600))
     #expect(world.server.watchesOpened <= 39)
   }

@@ -22,7 +22,7 @@ public struct WatchConfiguration: Hashable, Sendable {
   /// Deadline for the head of a watch's response.
   public var openTimeout: Duration = .seconds(30)
   /// A watch without a byte for so long is taken for dead. Servers send a bookmark a minute; where one
-  /// does not, a new watch from the same version costs one request.
+  /// does not, a new watch from the same version costs two small requests.
   public var idleTimeout: Duration = .seconds(100)
   /// How long to wait before asking again for a type that is not served.
   public var unservedRetry: Duration = .seconds(10)
@@ -113,6 +113,8 @@ public enum WatchEvent: Hashable, Sendable {
   case watching
   /// The server's memory does not reach back to the known version: all is listed again.
   case gone
+  /// The server's versions are lower than the known one, as after a restore of etcd: all is listed again.
+  case wentBack
   case refused(APIFailure)
   case failed(TransportFailure)
   /// No byte for longer than the limit.

@@ -10,8 +10,12 @@ public import Base
 ///   lost and at most told twice.
 /// - Every failure backs off with jitter; a wait ends only by progress: an event, a bookmark, or a
 ///   watch that lasted. A server that accepts watches and closes them at once causes no storm.
+/// - An etcd that is restored from a backup has lower versions. A watch from a version in its future gets no error:
+///   it is silent, and then skips all up to that version. So before a watch is resumed, a list of one object asks
+///   for the present version. If that is lower, all is listed again. So it is if the server was away, because its
+///   versions may have caught up since.
 ///
-/// Source: "Efficient detection of changes" in the Kubernetes API concepts.
+/// Source: "Efficient detection of changes" and "Unavailable resource versions" in the Kubernetes API concepts.
 public struct WatchMachine: Sendable {
   public let configuration: WatchConfiguration
   public private(set) var store: ObjectStore
@@ -36,6 +40,8 @@ public struct WatchMachine: Sendable {
     case stopped
     case waiting(until: Instant, then: Next)
     case listing(deadline: Instant)
+    /// Asking for the server's present version.
+    case checking(deadline: Instant)
     case opening(deadline: Instant)
     case watching(since: Instant, deadline: Instant)
   }
@@ -55,7 +61,7 @@ public struct WatchMachine: Sendable {
     switch phase {
     case .stopped: .distantFuture
     case .waiting(let until, _): until
-    case .listing(let deadline), .opening(let deadline): deadline
+    case .listing(let deadline), .checking(let deadline), .opening(let deadline): deadline
     case .watching(_, let deadline): deadline
     }
   }
@@ -102,7 +108,7 @@ public struct WatchMachine: Sendable {
   private mutating func cancel(_ effects: inout [Effect]) {
     switch phase {
     case .stopped, .waiting: return
-    case .listing, .opening, .watching:
+    case .listing, .checking, .opening, .watching:
       effects.append(.cancel(call))
       // Any data that still arrives for it is stale.
       call += 1
@@ -116,12 +122,20 @@ public struct WatchMachine: Sendable {
 
   private mutating func nextPage(token: String, now: Instant, effects: inout [Effect]) {
     phase = .listing(deadline: now + configuration.listTimeout)
-    begin(
-      .list(
-        configuration.type, namespace: configuration.namespace,
-        labelSelector: configuration.labelSelector, fieldSelector: configuration.fieldSelector,
-        limit: listsWhole ? 0 : configuration.pageSize, continuing: token),
-      isStream: false, &effects)
+    let limit = listsWhole ? 0 : configuration.pageSize
+    begin(listRequest(limit: limit, token: token), isStream: false, &effects)
+  }
+
+  private mutating func check(now: Instant, effects: inout [Effect]) {
+    phase = .checking(deadline: now + configuration.openTimeout)
+    begin(listRequest(limit: 1, token: ""), isStream: false, &effects)
+  }
+
+  private func listRequest(limit: Int, token: String) -> APIRequest {
+    .list(
+      configuration.type, namespace: configuration.namespace,
+      labelSelector: configuration.labelSelector, fieldSelector: configuration.fieldSelector,
+      limit: limit, continuing: token)
   }
 
   private mutating func watch(now: Instant, effects: inout [Effect]) {
@@ -147,9 +161,9 @@ public struct WatchMachine: Sendable {
     switch phase {
     case .stopped: break
     case .waiting(_, .list): list(now: now, effects: &effects)
-    case .waiting(_, .watch): watch(now: now, effects: &effects)
-    case .listing, .opening:
-      let next: Next = if case .listing = phase { .list } else { .watch }
+    case .waiting(_, .watch): check(now: now, effects: &effects)
+    case .listing, .checking, .opening:
+      let next: Next = if case .opening = phase { .watch } else { .list }
       cancel(&effects)
       isConnected = false
       effects.append(.event(.failed(.timedOut)))
@@ -169,9 +183,35 @@ public struct WatchMachine: Sendable {
     switch phase {
     case .listing where response.isSuccess: take(page: response, now: now, effects: &effects)
     case .listing: refused(response.failure, asked: .list, now: now, effects: &effects)
+    case .checking where response.isSuccess: checked(response, now: now, effects: &effects)
+    case .checking:
+      let isAway = response.status >= 500
+      refused(response.failure, asked: isAway ? .list : .watch, now: now, effects: &effects)
     case .opening: refused(response.failure, asked: .watch, now: now, effects: &effects)
     case .stopped, .waiting, .watching: break
     }
+  }
+
+  private mutating func checked(_ response: APIResponse, now: Instant, effects: inout [Effect]) {
+    isConnected = true
+    let page = try? JSON(parsing: response.body, limits: .page)
+    guard let present = page?.at("metadata", "resourceVersion")?.string else {
+      effects.append(.event(.malformed("no list")))
+      return wait(then: .list, now: now)
+    }
+    guard !isBehind(present) else { return wentBack(now: now, effects: &effects) }
+    watch(now: now, effects: &effects)
+  }
+
+  /// Whether a version is lower than the known one. Those of one type are ordered if they are numbers (KEP-5504).
+  private func isBehind(_ other: String) -> Bool {
+    guard let other = UInt64(other), let known = UInt64(version) else { return false }
+    return other < known
+  }
+
+  private mutating func wentBack(now: Instant, effects: inout [Effect]) {
+    effects.append(.event(.wentBack))
+    wait(then: .list, now: now)
   }
 
   private mutating func take(page response: APIResponse, now: Instant, effects: inout [Effect]) {
@@ -235,6 +275,7 @@ public struct WatchMachine: Sendable {
   ) {
     isConnected = true
     if failure.isGone { return gone(asked: asked, now: now, effects: &effects) }
+    if failure.isVersionTooLarge { return wentBack(now: now, effects: &effects) }
     let isMissing = failure.isNotFound && configuration.isOptional
     if isMissing || (failure.isForbidden && configuration.mayBeForbidden) {
       return notServed(now: now, effects: &effects)
@@ -279,6 +320,7 @@ public struct WatchMachine: Sendable {
       // A list that does not fit one answer never will.
       if failure == .tooLarge { listsWhole = false }
       wait(then: .list, now: now)
+    case .checking: wait(then: .list, now: now)
     case .opening: wait(then: .watch, now: now)
     case .watching(let since, _):
       if failure == nil {
@@ -294,7 +336,7 @@ public struct WatchMachine: Sendable {
   private mutating func resume(since: Instant, now: Instant, effects: inout [Effect]) {
     if now - since >= Self.settledAfter {
       backoff.succeed()
-      watch(now: now, effects: &effects)
+      check(now: now, effects: &effects)
     } else {
       wait(then: .watch, now: now)
     }
@@ -334,6 +376,11 @@ public struct WatchMachine: Sendable {
       effects.append(.event(.malformed("an event without a version")))
       return true
     }
+    guard !isBehind(version) else {
+      cancel(&effects)
+      wentBack(now: now, effects: &effects)
+      return false
+    }
     switch kind {
     case "BOOKMARK": break
     case "ADDED", "MODIFIED":
@@ -358,9 +405,19 @@ public struct WatchMachine: Sendable {
       code: payload["code"]?.integer.map { Int(clamping: $0) } ?? 500, status: payload)
     if failure.isGone || failure.reason == "Expired" || failure.reason == "Gone" {
       gone(asked: .watch, now: now, effects: &effects)
+    } else if failure.isVersionTooLarge {
+      wentBack(now: now, effects: &effects)
     } else {
       effects.append(.event(.refused(failure)))
       wait(then: .watch, retryAfter: failure.retryAfterSeconds, now: now)
     }
+  }
+}
+
+extension APIFailure {
+  /// The version lies in the server's future. All releases have this message; only some name the cause
+  /// `ResourceVersionTooLarge` (kubernetes/kubernetes#94316).
+  fileprivate var isVersionTooLarge: Bool {
+    code == 504 && message.firstRange(of: "Too large resource version") != nil
   }
 }
