@@ -23,23 +23,3 @@ extension ConfigurationLoader {
     FileManager.default.fileExists(atPath: path) ? path : nil
   }
 }
-
-extension YAMLDocument {
-  /// The only document of a file.
-  public static func read(_ path: String) throws(LocatedError) -> YAMLDocument {
-    let data: Data
-    do {
-      data = try Data(contentsOf: URL(filePath: path))
-    } catch {
-      let reason = FileManager.default.fileExists(atPath: path) ? "cannot be read" : "is missing"
-      throw LocatedError(file: path, reason: reason)
-    }
-    guard data.count <= maximumBytes else {
-      throw LocatedError(file: path, reason: "is larger than \(maximumBytes) bytes")
-    }
-    guard let text = String(validating: data, as: UTF8.self) else {
-      throw LocatedError(file: path, reason: "is not UTF-8 text")
-    }
-    return try parse(text, file: path)
-  }
-}
