@@ -33,7 +33,12 @@ public struct KeyFile: Sendable {
 
   package static let maximumBytes = 4_096
 
-  public init(reading path: String) throws(KeyFileError) {
+  /// Reads a key file, which has to be its owner's alone.
+  ///
+  /// - Parameter decode: turns the content of a file that a person may have saved into UTF-8.
+  public init(
+    reading path: String, decode: ([UInt8]) throws(KeyFileError) -> [UInt8] = { $0 }
+  ) throws(KeyFileError) {
     let content: Files.Content
     do throws(SystemError) {
       content = try Files.read(path, limit: Self.maximumBytes)
@@ -46,7 +51,7 @@ public struct KeyFile: Sendable {
     }
     guard content.isRegular else { throw .notAKeyFile(path) }
     guard !content.isExposed else { throw .exposed(path, mode: content.mode) }
-    try self.init(parsing: content.bytes, path: path)
+    try self.init(parsing: try decode(content.bytes), path: path)
   }
 
   /// The key; asks nothing. `passphrase` is needed where the file is encrypted.
@@ -117,7 +122,7 @@ extension KeyFile {
 
   package init(parsing bytes: [UInt8], path: String) throws(KeyFileError) {
     guard let text = String(validating: bytes, as: UTF8.self) else { throw .notAKeyFile(path) }
-    var lines = text.split(whereSeparator: \.isNewline).map { trimmed($0) }
+    var lines = text.split(whereSeparator: \.isNewline).map { trimmed($0) }.filter { !$0.isEmpty }
     guard lines.first == Self.begin else { throw .notAKeyFile(path) }
     guard lines.last == Self.end else { throw .damaged(path, "its last line is missing") }
     lines.removeFirst()

@@ -65,7 +65,13 @@ public struct AdminContext: Hashable, Sendable {
         throw .usage("\(problem)")
       }
       guard let value = field.value.string, !value.isEmpty else {
-        throw .usage("\(document.error(field.name, "is not text", allowed: "text"))")
+        let reason =
+          switch field.value {
+          case .null, .string: "is empty; give a value or remove the line"
+          case .integer, .bool: "is not text; put it in quotes"
+          default: "is not text"
+          }
+        throw .usage("\(document.error(field.name, reason))")
       }
       switch field.name {
       case "clusterSet": clusterSet = value

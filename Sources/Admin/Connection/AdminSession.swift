@@ -95,9 +95,9 @@ public final class AdminSession: Sendable {
 
   func unlock(_ path: String) throws(AdminError) -> SigningKey {
     do {
-      let file = try KeyFile(reading: path)
-      return try file.unlock(
-        passphrase: file.isEncrypted ? try passphrase.existing(for: path) : nil)
+      let file = try KeyFile.ofAdmin(path)
+      guard file.isEncrypted else { return try file.unlock() }
+      return try file.unlock(trying: try passphrase.existing(for: path))
     } catch {
       throw AdminError.from(error)
     }

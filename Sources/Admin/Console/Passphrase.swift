@@ -21,11 +21,32 @@ public struct PassphraseSource: Sendable {
     self.ask = ask
   }
 
-  /// The passphrase of an existing key.
-  public func existing(for path: String) throws(AdminError) -> String {
-    if let given = try given() { return given }
-    guard let typed = ask("Passphrase of \(path): ") else { throw noTerminal(path) }
-    return typed
+  /// The forms that the passphrase of an existing key can have, the likeliest first.
+  ///
+  /// Earlier releases took a file's first line as it was: with its byte order mark, or as UTF-16 without one.
+  public func existing(for path: String) throws(AdminError) -> [String] {
+    var forms: [String]
+    if let file = namedFile {
+      let bytes = try read(file)
+      if let literal = String(validating: bytes, as: UTF8.self) {
+        let decoded = (try? TextFile.decode(bytes, of: file)) ?? literal
+        forms = [Self.firstLine(decoded), Self.firstLine(literal)]
+      } else {
+        forms = [Self.firstLine(try TextFile.decode(bytes, of: file))]
+      }
+    } else if let given = environment["STARLING_PASSPHRASE"] {
+      // `$(cat FILE)` keeps a mark and a carriage return.
+      let line = Self.firstLine((try? TextFile.decode(Array(given.utf8), of: path)) ?? given)
+      forms = [given, line]
+    } else {
+      guard let typed = ask("Passphrase of \(path): ") else { throw noTerminal(path) }
+      forms = [typed]
+    }
+    forms += forms.filter { $0.unicodeScalars.first != "\u{feff}" }.prefix(1).map {
+      "\u{feff}" + $0
+    }
+    var seen: Set<[UInt8]> = []
+    return forms.filter { seen.insert(Array($0.utf8)).inserted }
   }
 
   /// The passphrase of a key that is being made: typed twice.
@@ -48,16 +69,22 @@ public struct PassphraseSource: Sendable {
     return passphrase
   }
 
-  private func given() throws(AdminError) -> String? {
-    if let file { return try read(file) }
-    if let file = environment["STARLING_PASSPHRASE_FILE"], !file.isEmpty { return try read(file) }
-    return environment["STARLING_PASSPHRASE"]
+  private var namedFile: String? {
+    file ?? environment["STARLING_PASSPHRASE_FILE"].flatMap { $0.isEmpty ? nil : $0 }
   }
 
-  /// The first line. A file has to be its owner's alone; a pipe (`<(pass show ...)`) is fine.
-  private func read(_ path: String) throws(AdminError) -> String {
-    let text = try TextFile.read(path, limit: Self.maximumBytes, isSecret: true)
-    return String(text.prefix { !$0.isNewline })
+  private func given() throws(AdminError) -> String? {
+    guard let file = namedFile else { return environment["STARLING_PASSPHRASE"] }
+    return Self.firstLine(try TextFile.decode(try read(file), of: file))
+  }
+
+  /// A file has to be its owner's alone; a pipe (`<(pass show ...)`) is fine.
+  private func read(_ path: String) throws(AdminError) -> [UInt8] {
+    try TextFile.readBytes(path, limit: Self.maximumBytes, isSecret: true)
+  }
+
+  private static func firstLine(_ text: String) -> String {
+    String(text.prefix { !$0.isNewline })
   }
 
   private func noTerminal(_ path: String) -> AdminError {

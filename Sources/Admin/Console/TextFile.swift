@@ -1,11 +1,12 @@
 public import Console
 internal import Glibc
+internal import Host
 internal import POSIX
 
 /// `Files` for paths on the command line: `-` is standard input, pipes are fine, and errors address the user.
 public enum TextFile {
   /// Room for a manifest of the greatest size that is parsed.
-  public static let maximumBytes = 4 << 20
+  public static let maximumBytes = YAMLDocument.maximumBytes
 
   /// Reads a file of at most `limit` bytes, or standard input if `path` is `-`.
   ///
@@ -34,14 +35,19 @@ public enum TextFile {
     }
   }
 
+  /// The same as text, which `TextInput` decodes.
   public static func read(
     _ path: String, limit: Int = maximumBytes, isSecret: Bool = false
   ) throws(AdminError) -> String {
-    let bytes = try readBytes(path, limit: limit, isSecret: isSecret)
-    guard let text = String(validating: bytes, as: UTF8.self) else {
-      throw .usage("\(path): the file is not UTF-8 text")
+    try decode(try readBytes(path, limit: limit, isSecret: isSecret), of: path)
+  }
+
+  static func decode(_ bytes: [UInt8], of path: String) throws(AdminError) -> String {
+    do {
+      return try TextInput.decode(bytes, file: path == "-" ? "standard input" : path)
+    } catch {
+      throw .usage("\(error)")
     }
-    return text
   }
 
   /// Whole or not at all, mode 0600. An existing file is an error unless `replacing`. Where `path` is a

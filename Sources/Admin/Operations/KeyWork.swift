@@ -134,7 +134,7 @@ extension AdminSession {
   public func showKey(_ path: String?) throws(AdminError) -> KeyReport {
     let path = if let path { path } else { try keyPath() }
     do throws(KeyFileError) {
-      let file = try KeyFile(reading: path)
+      let file = try KeyFile.ofAdmin(path)
       return KeyReport(file: path, key: file.publicKey, isEncrypted: file.isEncrypted)
     } catch {
       throw AdminError.from(error)

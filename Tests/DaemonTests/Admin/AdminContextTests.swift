@@ -54,7 +54,7 @@ import Testing
     var source = PassphraseSource(file: nil, environment: ["STARLING_PASSPHRASE": "hush"]) { _ in
       nil
     }
-    #expect(try source.existing(for: "k") == "hush")
+    #expect(try source.existing(for: "k").first == "hush")
     source.environment = [:]
     let error = #expect(throws: AdminError.self) { try source.existing(for: "k") }
     #expect(error?.fix.contains("STARLING_PASSPHRASE_FILE") == true)
