@@ -51,8 +51,8 @@ public struct ConfigurationLoader: Sendable {
 
   /// The values in force by option name; options that are not set are left out.
   func settings() throws(ConfigurationErrors) -> [String: Setting] {
-    var errors: [LocatedError] = []
-    var settings = fromFile(&errors)
+    let entries = fromFile
+    var (settings, errors) = (entries.settings, entries.errors)
     for option in ConfigurationOption.all {
       if let text = environment[option.environmentName] {
         settings[option.name] = Setting(
@@ -94,39 +94,69 @@ public struct ConfigurationLoader: Sendable {
 
   // MARK: The file
 
-  private func fromFile(_ errors: inout [LocatedError]) -> [String: Setting] {
-    guard let file else { return [:] }
+  /// What the file says.
+  private struct Entries {
     var settings: [String: Setting] = [:]
-    collect(file.value, at: "", of: file, &settings, &errors)
-    return settings
+    /// The options that it names, with or without a value.
+    var names: Set<String> = []
+    var errors: [LocatedError] = []
+    var warnings: [LocatedError] = []
   }
 
+  private var fromFile: Entries {
+    var entries = Entries()
+    if let file { collect(file.value, at: "", of: file, &entries) }
+    return entries
+  }
+
+  /// Options of the file that have no value, where that has an effect that the writer may not expect.
+  public var emptyOptions: [LocatedError] { fromFile.warnings }
+
   private func collect(
-    _ value: Value, at path: String, of file: YAMLDocument, _ settings: inout [String: Setting],
-    _ errors: inout [LocatedError]
+    _ value: Value, at path: String, of file: YAMLDocument, _ entries: inout Entries
   ) {
     guard let fields = value.fields else {
-      errors.append(file.error(path, "is not a map", allowed: Self.names(under: path)))
+      entries.errors.append(file.error(path, "is not a map", allowed: Self.names(under: path)))
       return
     }
     for field in fields {
       let name = path.isEmpty ? field.name : "\(path).\(field.name)"
-      // A key without a value is not set.
-      if field.value == .null, Self.isKnown(name) { continue }
       if let option = ConfigurationOption.named(name) {
-        settings[name] = Setting(
-          value: option.kind.value(ofItem: field.value),
-          source: .file(file.file, line: file.line(of: name)))
-      } else if ConfigurationOption.all.contains(where: { $0.name.hasPrefix(name + ".") }) {
-        collect(field.value, at: name, of: file, &settings, &errors)
-      } else {
-        errors.append(unknown(name, in: file))
+        take(field.value, for: option, of: file, &entries)
+      } else if !ConfigurationOption.all.contains(where: { $0.name.hasPrefix(name + ".") }) {
+        entries.errors.append(unknown(name, in: file))
+      } else if field.value != .null {
+        collect(field.value, at: name, of: file, &entries)
       }
     }
   }
 
-  private static func isKnown(_ name: String) -> Bool {
-    ConfigurationOption.all.contains { $0.name == name || $0.name.hasPrefix(name + ".") }
+  private func take(
+    _ value: Value, for option: ConfigurationOption, of file: YAMLDocument, _ entries: inout Entries
+  ) {
+    let name = option.name
+    guard entries.names.insert(name).inserted else {
+      entries.errors.append(
+        file.error(name, "is given twice, nested and with a dot; remove one of the two"))
+      return
+    }
+    let source = ConfigurationSource.file(file.file, line: file.line(of: name))
+    guard value == .null else {
+      entries.settings[name] = Setting(value: option.kind.value(ofItem: value), source: source)
+      return
+    }
+    guard let standard = option.standardText, option.standard != "", option.standard != .list([])
+    else { return }
+    let reason: String
+    if case .optional = option.kind {
+      entries.settings[name] = Setting(value: "", source: source)
+      reason = "has no value, so it is off; write \"\" for off, or remove the line for \(standard)"
+    } else {
+      reason = "has no value, so the default \(standard) applies; give a value or remove the line"
+    }
+    if flags[name] == nil, environment[option.environmentName] == nil {
+      entries.warnings.append(file.error(name, reason))
+    }
   }
 
   private func unknown(_ name: String, in file: YAMLDocument) -> LocatedError {
@@ -175,9 +205,22 @@ public struct ConfigurationLoader: Sendable {
       switch option.kind {
       case .secret: "is not one line of printable text"
       case .optional(.proxy): "is not the address of an HTTP proxy"
-      default: found
+      default: found + Self.cure(setting, option.kind)
       }
     return located(setting.source, option.name, text, allowed: option.kind.allowed)
+  }
+
+  /// For a value of the file that is right but for its quotes.
+  private static func cure(_ setting: Setting, _ kind: ConfigurationOption.Kind) -> String {
+    guard case .file = setting.source else { return "" }
+    switch setting.value {
+    case .integer(let number) where kind.accepts(.string(String(number))):
+      return "; put it in quotes"
+    case .string(let text):
+      guard let number = Int64(text), kind.accepts(.integer(number)) else { return "" }
+      return "; write \(number), without quotes or leading zeros"
+    default: return ""
+    }
   }
 
   private static func wrongItem(_ value: Value, _ kind: ConfigurationOption.Kind) -> String? {

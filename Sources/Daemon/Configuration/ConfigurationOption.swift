@@ -1,4 +1,5 @@
 public import Base
+internal import Host
 internal import Slices
 internal import Tunnel
 
@@ -285,6 +286,7 @@ extension ConfigurationOption.Kind {
 
   /// How the file writes it: where there may be several files, one may stand alone.
   func value(ofItem value: Value) -> Value {
+    if case .integer = self { return value.wholeNumber.map(Value.integer) ?? value }
     guard case .list(.path) = self, let text = value.string else { return value }
     return .list(text.isEmpty ? [] : [value])
   }
@@ -299,6 +301,8 @@ extension ConfigurationOption.Kind {
         })
     case .integer: Int64(text).map(Value.integer) ?? .string(text)
     case .optional(let kind): text.isEmpty ? "" : kind.value(ofText: text)
+    // A Secret keeps the byte order mark of the file that it was made of.
+    case .secret: .string((try? TextInput.decode(Array(text.utf8), file: "")) ?? text)
     default: .string(text)
     }
   }

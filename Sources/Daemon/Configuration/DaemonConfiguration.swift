@@ -235,7 +235,7 @@ extension DaemonConfiguration {
         || [45, 46, 47, 95].contains($0)
     }
     if safe, let first = text.utf8.first, !(48...57).contains(first), first != 45,
-      !["true", "false", "null"].contains(text)
+      !["true", "false", "null"].contains(text.lowercased())
     {
       return text
     }

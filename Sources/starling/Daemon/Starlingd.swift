@@ -33,6 +33,7 @@ struct Starlingd: AsyncParsableCommand {
   mutating func run() async throws {
     let (configuration, warnings) = try loadConfiguration()
     if checkConfig {
+      for warning in warnings { Self.complain("warning: \(warning)") }
       print(configuration.yaml, terminator: "")
       return
     }
@@ -55,7 +56,7 @@ struct Starlingd: AsyncParsableCommand {
       let warnings = loader.suspiciousVariables.map {
         "unknown environment variable \($0.name); did you mean \($0.near)?"
       }
-      return (try DaemonConfiguration(loader), warnings)
+      return (try DaemonConfiguration(loader), loader.emptyOptions.map(\.description) + warnings)
     } catch {
       Self.complain("\(error)")
       throw ExitReason.configuration.code
