@@ -2,10 +2,12 @@ internal import Base
 internal import Foundation
 internal import Host
 package import Kubernetes
+internal import POSIX
 
 /// Finds out how the API server is reached: a kubeconfig where one is named, else the pod's own
 /// ServiceAccount.
 package enum AccessLoader {
+  /// Bytes of a token, a certificate or a key.
   static let fileLimit = 1 << 20
 
   /// - Parameters:
@@ -16,34 +18,84 @@ package enum AccessLoader {
   ) throws -> ClusterAccess {
     guard !kubeconfig.isEmpty else {
       let folder = ClusterAccess.serviceAccount
-      let namespace = try? text("\(folder)/namespace")
+      let namespace = try? TextInput.read("\(folder)/namespace", limit: fileLimit)
+        .trimmingCharacters(in: .whitespacesAndNewlines)
       return try ClusterAccess.inCluster(
         environment: environment, namespace: namespace, folder: folder)
     }
+    let paths = kubeconfig.split(separator: ":").map { String($0) }
+    // kubectl passes over the files of a list that do not exist.
+    let present = paths.filter { Files.exists($0) }
     var merged = Kubeconfig()
-    for path in kubeconfig.split(separator: ":").map({ String($0) }) {
-      let document = try YAMLDocument.parse(try text(path), file: path)
+    var documents: [YAMLDocument] = []
+    for path in present.isEmpty ? paths : present {
+      let document = try YAMLDocument.read(path)
+      documents.append(document)
       let folder = URL(filePath: path).deletingLastPathComponent().path
       do throws(AccessError) {
         try merged.merge(document.value, folder: folder)
       } catch {
-        throw LocatedError(file: path, reason: "\(error)")
+        throw document.error(error.parts.path, error.parts.reason)
       }
     }
-    return try merged.access(context: context)
+    do throws(AccessError) {
+      return try merged.access(context: context)
+    } catch {
+      if let located = locate(error, in: documents) { throw located }
+      throw error
+    }
   }
 
-  package static func bytes(_ path: String) throws(TransportFailure) -> [UInt8] {
-    guard let data = FileManager.default.contents(atPath: path), data.count <= fileLimit else {
-      throw .noCredentials("\(path) cannot be read")
+  /// Finds the file and the line of an error whose path names an entry: `users[admin].token`.
+  private static func locate(_ error: AccessError, in documents: [YAMLDocument]) -> LocatedError? {
+    let (path, reason) = error.parts
+    for document in documents {
+      for member in ["cluster", "user", "context"] {
+        for (index, item) in (document.value["\(member)s"]?.list ?? []).enumerated() {
+          let entry = "\(member)s[\(item["name"]?.string ?? "")]"
+          guard path.hasPrefix(entry) else { continue }
+          let line = document.line(
+            of: "\(member)s[\(index)].\(member)\(path.dropFirst(entry.count))")
+          return LocatedError(file: document.file, line: line, field: path, reason: reason)
+        }
+      }
     }
-    return Array(data)
+    return nil
   }
 
-  private static func text(_ path: String) throws -> String {
-    guard let data = FileManager.default.contents(atPath: path), data.count <= fileLimit else {
-      throw LocatedError(file: path, reason: "cannot be read")
+  /// Certificates or a key in PEM, as UTF-8.
+  static func pem(_ material: ClusterAccess.Material) throws(TransportFailure) -> [UInt8] {
+    let content: [UInt8]
+    switch material {
+    case .bytes(let given): content = given
+    case .file(let path): content = try bytes(path)
     }
-    return String(decoding: data, as: UTF8.self).trimmingCharacters(in: .whitespacesAndNewlines)
+    // Remarks around the blocks may be in any encoding. The reader of PEM judges the rest.
+    return (try? TextInput.decode(content, file: "")).map { Array($0.utf8) } ?? content
+  }
+
+  static func text(_ path: String) throws(TransportFailure) -> String {
+    do throws(LocatedError) {
+      return try TextInput.read(path, limit: fileLimit)
+    } catch {
+      throw .noCredentials("\(error)")
+    }
+  }
+
+  private static func bytes(_ path: String) throws(TransportFailure) -> [UInt8] {
+    do throws(LocatedError) {
+      return try TextInput.bytes(path, limit: fileLimit)
+    } catch {
+      throw .noCredentials("\(error)")
+    }
+  }
+}
+
+extension AccessError {
+  fileprivate var parts: (path: String, reason: String) {
+    switch self {
+    case .invalid(let path, let reason), .refused(let path, let reason): (path, reason)
+    case .notInCluster: ("", description)
+    }
   }
 }

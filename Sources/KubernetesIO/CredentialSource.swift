@@ -77,7 +77,7 @@ actor CredentialSource {
   private func load() async throws(TransportFailure) -> Snapshot {
     defer { running = nil }
     let now = SystemClock.now
-    var next = Snapshot(authority: try read(access.certificateAuthority))
+    var next = Snapshot(authority: try AccessLoader.pem(access.certificateAuthority))
     guard let parsed = try? NIOSSLCertificate.fromPEMBytes(next.authority), !parsed.isEmpty else {
       throw .untrusted("the certificate authority holds no certificate in PEM")
     }
@@ -87,8 +87,8 @@ actor CredentialSource {
     case .token(let token): next.token = token
     case .tokenFile(let path): next.token = try Self.token(in: path)
     case .certificate(let certificate, let key):
-      next.certificate = try read(certificate)
-      next.key = try read(key)
+      next.certificate = try AccessLoader.pem(certificate)
+      next.key = try AccessLoader.pem(key)
     case .exec(let plugin):
       let answer = try await run(plugin, authority: next.authority)
       next.token = answer.token
@@ -108,16 +108,8 @@ actor CredentialSource {
     return next
   }
 
-  private func read(_ material: ClusterAccess.Material) throws(TransportFailure) -> [UInt8] {
-    switch material {
-    case .bytes(let bytes): bytes
-    case .file(let path): try AccessLoader.bytes(path)
-    }
-  }
-
   private static func token(in path: String) throws(TransportFailure) -> String {
-    let text = String(decoding: try AccessLoader.bytes(path), as: UTF8.self)
-    let token = text.filter { !$0.isWhitespace }
+    let token = try AccessLoader.text(path).filter { !$0.isWhitespace }
     guard !token.isEmpty, token.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
       throw .noCredentials("\(path) holds no token")
     }

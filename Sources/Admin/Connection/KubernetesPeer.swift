@@ -1,5 +1,6 @@
 internal import Base
 package import Console
+internal import Host
 package import Kubernetes
 package import KubernetesIO
 
@@ -19,7 +20,7 @@ package enum KubernetesPeer {
       return try AccessLoader.load(kubeconfig: files, context: context, environment: environment)
     } catch {
       throw .usage(
-        "\(files): \(error)",
+        error is LocatedError ? "\(error)" : "\(files): \(error)",
         fix: "`kubectl config get-contexts` shows the contexts; --kubeconfig names another file.")
     }
   }

@@ -26,30 +26,34 @@ public struct ExecPlugin: Hashable, Sendable {
   }
 
   init(_ value: Value, folder: String, at path: String) throws(AccessError) {
-    guard let command = value["command"]?.string, !command.isEmpty else {
+    let fields = try KubeconfigFields(value, at: path)
+    guard let command = try fields.text("command") else {
       throw .invalid("\(path).command", "is missing")
     }
-    apiVersion = value["apiVersion"]?.string ?? ""
+    apiVersion = try fields.text("apiVersion") ?? ""
     guard Self.versions.contains(apiVersion) else {
       throw .invalid(
         "\(path).apiVersion", "allowed: \(Self.versions.joined(separator: ", "))")
     }
-    if value["interactiveMode"]?.string == "Always" {
+    if try fields.text("interactiveMode") == "Always" {
       throw .refused("\(path).interactiveMode", "Starling cannot ask a user")
     }
     // A bare name is looked for in PATH; a path with a slash is relative to the file.
     self.command =
       command.utf8.contains(UInt8(ascii: "/")) ? Kubeconfig.absolute(command, folder) : command
-    let items = value["args"]?.list ?? []
-    let variables = value["env"]?.list ?? []
-    guard items.count <= Self.itemLimit, variables.count <= Self.itemLimit else {
-      throw .invalid(path, "more than \(Self.itemLimit) arguments or variables")
+    arguments = []
+    for item in try fields.list("args", limit: Self.itemLimit) {
+      arguments.append(try KubeconfigFields.text(item.value, at: item.path))
     }
-    arguments = items.compactMap(\.string)
-    environment = variables.reduce(into: [:]) { out, item in
-      if let name = item["name"]?.string { out[name] = item["value"]?.string ?? "" }
+    environment = [:]
+    for item in try fields.list("env", limit: Self.itemLimit) {
+      let variable = try KubeconfigFields(item.value, at: item.path)
+      guard let name = try variable.text("name") else {
+        throw .invalid(variable.path(of: "name"), "is missing")
+      }
+      environment[name] = try variable.text("value") ?? ""
     }
-    provideClusterInfo = value["provideClusterInfo"]?.bool ?? false
+    provideClusterInfo = try fields.isTrue("provideClusterInfo")
   }
 
   /// Returns the value that the program finds in `KUBERNETES_EXEC_INFO`.

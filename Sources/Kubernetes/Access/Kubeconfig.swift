@@ -13,6 +13,15 @@ public struct Kubeconfig: Hashable, Sendable {
     var value: Value
     /// Folder of its file, without a slash behind.
     var folder: String
+    /// Its file has another entry of this name, with other content.
+    var isAmbiguous = false
+
+    func fields(at path: String) throws(AccessError) -> KubeconfigFields {
+      guard !isAmbiguous else {
+        throw .invalid(path, "is given twice; rename or remove one of the two")
+      }
+      return try KubeconfigFields(value, at: path)
+    }
   }
 
   public static let entryLimit = 1000
@@ -23,30 +32,32 @@ public struct Kubeconfig: Hashable, Sendable {
   ///
   /// - Parameter folder: the file's folder, absolute.
   public mutating func merge(_ document: Value, folder: String) throws(AccessError) {
-    if let version = document["apiVersion"]?.string, version != "v1" {
+    let document = try KubeconfigFields(document, at: "")
+    if let version = try document.text("apiVersion"), version != "v1" {
       throw .invalid("apiVersion", "\(version.prefix(64)) is not supported; allowed: v1")
     }
     try Self.add(document, "clusters", "cluster", folder, to: &clusters)
     try Self.add(document, "users", "user", folder, to: &users)
     try Self.add(document, "contexts", "context", folder, to: &contexts)
-    if currentContext.isEmpty { currentContext = document["current-context"]?.string ?? "" }
+    if currentContext.isEmpty { currentContext = try document.text("current-context") ?? "" }
   }
 
   private static func add(
-    _ document: Value, _ list: String, _ member: String, _ folder: String,
+    _ document: KubeconfigFields, _ list: String, _ member: String, _ folder: String,
     to entries: inout [String: Entry]
   ) throws(AccessError) {
-    guard let value = document[list], value != .null else { return }
-    guard let items = value.list, items.count <= entryLimit else {
-      throw .invalid(list, "expected a list of at most \(entryLimit)")
-    }
-    for (index, item) in items.enumerated() {
-      guard let name = item["name"]?.string, !name.isEmpty else {
-        throw .invalid("\(list)[\(index)].name", "is missing")
+    var own: [String: Entry] = [:]
+    for (item, path) in try document.list(list, limit: entryLimit) {
+      // Nothing can refer to an entry without a name.
+      guard let name = try KubeconfigFields(item, at: path).text("name") else { continue }
+      let value = item[member] ?? .null
+      if let first = own[name] {
+        if first.value != value { own[name]?.isAmbiguous = true }
+      } else {
+        own[name] = Entry(value: value, folder: folder)
       }
-      guard entries[name] == nil else { continue }
-      entries[name] = Entry(value: item[member] ?? .null, folder: folder)
     }
+    entries.merge(own) { first, _ in first }
   }
 
   /// Returns the access to the cluster of a context.
@@ -56,93 +67,95 @@ public struct Kubeconfig: Hashable, Sendable {
   public func access(context name: String = "") throws(AccessError) -> ClusterAccess {
     let name = name.isEmpty ? currentContext : name
     guard !name.isEmpty else { throw .invalid("current-context", "is not set") }
-    guard let context = contexts[name] else {
+    guard let context = try contexts[name]?.fields(at: "contexts[\(name)]") else {
       throw .invalid("contexts[\(name)]", "context not found")
     }
-    let path = "contexts[\(name)]"
-    guard let clusterName = context.value["cluster"]?.string, let cluster = clusters[clusterName]
-    else { throw .invalid("\(path).cluster", "cluster not found") }
-    let userName = context.value["user"]?.string ?? ""
+    guard let clusterName = try context.text("cluster"), let cluster = clusters[clusterName]
+    else { throw .invalid(context.path(of: "cluster"), "cluster not found") }
+    let userName = try context.text("user") ?? ""
     guard userName.isEmpty || users[userName] != nil else {
-      throw .invalid("\(path).user", "user not found")
+      throw .invalid(context.path(of: "user"), "user not found")
     }
     var access = try Self.read(cluster, at: "clusters[\(clusterName)]")
     if let user = users[userName] {
       access.credentials = try Self.credentials(user, at: "users[\(userName)]")
     }
-    if let namespace = context.value["namespace"]?.string, !namespace.isEmpty {
-      access.namespace = namespace
-    }
+    if let namespace = try context.text("namespace") { access.namespace = namespace }
     return access
   }
 
   private static func read(_ entry: Entry, at path: String) throws(AccessError) -> ClusterAccess {
-    let value = entry.value
-    guard var server = value["server"]?.string, !server.isEmpty else {
+    let fields = try entry.fields(at: path)
+    guard var server = try fields.text("server") else {
       throw .invalid("\(path).server", "is missing")
     }
     guard server.lowercased().hasPrefix("https://") else {
       throw .refused(
         "\(path).server", "only https:// is supported, because requests contain credentials")
     }
-    if value["insecure-skip-tls-verify"]?.bool == true {
+    guard let first = server.dropFirst("https://".count).first, first != ":", first != "/",
+      !server.contains(where: \.isWhitespace)
+    else { throw .invalid("\(path).server", "expected https://HOST or https://HOST:PORT") }
+    if try fields.isTrue("insecure-skip-tls-verify") {
       throw .refused(
         "\(path).insecure-skip-tls-verify",
         "the server's certificate is always checked; give certificate-authority-data")
     }
-    if let proxy = value["proxy-url"]?.string, !proxy.isEmpty {
+    if try fields.text("proxy-url") != nil {
       throw .refused("\(path).proxy-url", "proxies are not supported")
     }
     while server.hasSuffix("/") { server.removeLast() }
-    guard
-      let authority = try material(
-        entry, "certificate-authority-data", "certificate-authority", at: path)
-    else {
+    guard let authority = try material(fields, "certificate-authority", in: entry.folder) else {
       throw .invalid(
         "\(path).certificate-authority-data", "is missing; the system's roots are never used")
     }
     return ClusterAccess(
       server: server, certificateAuthority: authority,
-      serverName: value["tls-server-name"]?.string)
+      serverName: try fields.text("tls-server-name"))
   }
 
   private static func credentials(
     _ entry: Entry, at path: String
   ) throws(AccessError) -> ClusterAccess.Credentials {
     let value = entry.value
+    let fields = try entry.fields(at: path)
     for name in ["username", "password", "auth-provider", "as"] where value[name]?.isSet == true {
       throw .refused("\(path).\(name)", "is not supported; use exec, token or a certificate")
     }
-    let certificate = try material(
-      entry, "client-certificate-data", "client-certificate", at: path)
-    let key = try material(entry, "client-key-data", "client-key", at: path)
+    let certificate = try material(fields, "client-certificate", in: entry.folder)
+    let key = try material(fields, "client-key", in: entry.folder)
     if let certificate {
       guard let key else { throw .invalid("\(path).client-key-data", "is missing") }
       return .certificate(certificate: certificate, key: key)
     }
     // A file that can be renewed is better than a copy of its content.
-    if let file = value["tokenFile"]?.string, !file.isEmpty {
-      return .tokenFile(absolute(file, entry.folder))
+    if let file = try fields.text("tokenFile") { return .tokenFile(absolute(file, entry.folder)) }
+    if let text = try fields.text("token") {
+      // A block of YAML ends with a line break.
+      let lines = text.split(whereSeparator: \.isNewline)
+      guard lines.count == 1, lines[0].utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7f }) else {
+        throw .invalid("\(path).token", "expected one line of printable text")
+      }
+      return .token(String(lines[0]))
     }
-    if let token = value["token"]?.string, !token.isEmpty { return .token(token) }
     if let exec = value["exec"], exec != .null {
       return .exec(try ExecPlugin(exec, folder: entry.folder, at: "\(path).exec"))
     }
     return .none
   }
 
-  /// Data in the document goes before a file's path, as in kubectl.
+  /// Data in the document (`NAME-data`) goes before a file's path (`NAME`), as in kubectl.
   private static func material(
-    _ entry: Entry, _ data: String, _ file: String, at path: String
+    _ fields: KubeconfigFields, _ name: String, in folder: String
   ) throws(AccessError) -> ClusterAccess.Material? {
-    if let text = entry.value[data]?.string, !text.isEmpty {
+    if let text = try fields.text("\(name)-data") {
       guard let bytes = Base64.decode(text), !bytes.isEmpty else {
-        throw .invalid("\(path).\(data)", "is not base64")
+        throw .invalid(fields.path(of: "\(name)-data"), "is not base64")
       }
       return .bytes(bytes)
     }
-    guard let name = entry.value[file]?.string, !name.isEmpty else { return nil }
-    return .file(absolute(name, entry.folder))
+    guard let file = try fields.text(name) else { return nil }
+    return .file(absolute(file, folder))
   }
 
   static func absolute(_ path: String, _ folder: String) -> String {
