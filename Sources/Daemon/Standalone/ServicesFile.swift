@@ -24,6 +24,8 @@ struct ServicesFile: Sendable {
     var services: LocalServices
     /// Entries that are not in force as they are written.
     var problems: [LocatedError]
+    /// Entries that are in force, but may not say what their writer meant.
+    var warnings: [LocatedError]
     /// A valid file with `services`, for the next start.
     var text: [UInt8]
   }
@@ -55,10 +57,17 @@ struct ServicesFile: Sendable {
     }
     guard stamp != seen, isFinished(stamp, hasWriter: hasWriter) else { return nil }
     seen = stamp
-    guard let data = FileManager.default.contents(atPath: path) else {
-      throw LocatedError(file: path, reason: "cannot be read")
+    let content: Files.Content
+    do throws(SystemError) {
+      content = try Files.read(path, limit: YAMLDocument.maximumBytes)
+    } catch {
+      throw LocatedError(
+        file: path,
+        reason: error.isTooLong
+          ? "is larger than \(YAMLDocument.maximumBytes) bytes" : "cannot be read: \(error.reason)")
     }
-    return try Self.read([UInt8](data), file: path, keeping: old)
+    guard content.isRegular else { throw LocatedError(file: path, reason: "is not a regular file") }
+    return try Self.read(content.bytes, file: path, keeping: old)
   }
 
   private mutating func isFinished(_ stamp: FileStamp, hasWriter: Bool) -> Bool {
@@ -71,7 +80,7 @@ struct ServicesFile: Sendable {
   static func read(
     _ text: [UInt8], file: String, keeping old: LocalServices
   ) throws(LocatedError) -> Content {
-    let document = try YAMLDocument.parse(String(decoding: text, as: UTF8.self), file: file)
+    let document = try YAMLDocument.parse(bytes: text, file: file)
     var problems: [FieldError] = []
     do throws(ManifestError) {
       let services = try LocalServices(document.value, keeping: old, &problems)
@@ -79,6 +88,9 @@ struct ServicesFile: Sendable {
       return Content(
         services: services,
         problems: problems.map { document.error($0.path, $0.reason, allowed: $0.allowed) },
+        warnings: LocalServices.emptyFields(in: document.value).map {
+          document.error($0.path, $0.reason)
+        },
         text: valid.map { [UInt8]($0) } ?? text)
     } catch {
       let first = error.errors.first ?? FieldError(path: "", reason: "is not valid")
@@ -91,6 +103,32 @@ struct ServicesFile: Sendable {
     guard let text = try? store.value(Self.storeName).flatMap({ $0 }) else {
       return LocalServices()
     }
-    return (try? Self.read(text, file: path, keeping: LocalServices()))?.services ?? LocalServices()
+    return Self.restore(text)
+  }
+
+  /// Reads `Content.text` of this or an earlier release.
+  static func restore(_ text: [UInt8]) -> LocalServices {
+    // JSON spells out every default, so it can exceed the limits that the file kept.
+    let document =
+      (try? YAMLDocument.parse(bytes: text, file: storeName).value)
+      ?? (try? JSONDecoder().decode(Value.self, from: Data(text)))
+      ?? (try? YAMLDocument.parse(String(decoding: text, as: UTF8.self), file: storeName).value)
+    var problems: [FieldError] = []
+    let services = try? LocalServices(
+      asAccepted(document ?? .null), keeping: LocalServices(), &problems)
+    return services ?? LocalServices()
+  }
+
+  /// Earlier releases read an empty field as an absent one, and a port with leading zeros as a decimal number.
+  private static func asAccepted(_ value: Value) -> Value {
+    if let items = value.list { return .list(items.map(asAccepted)) }
+    guard let fields = value.fields else { return value }
+    var kept: [String: Value] = [:]
+    for field in fields where field.value != .null {
+      let isPort = field.name == "port" || field.name == "targetPort"
+      let number = isPort ? field.value.string.flatMap { Int64($0) } : nil
+      kept[field.name] = number.map(Value.integer) ?? asAccepted(field.value)
+    }
+    return .map(fields: kept)
   }
 }

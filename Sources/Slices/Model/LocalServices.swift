@@ -79,6 +79,42 @@ public struct LocalServices: Hashable, Sendable {
     problems += errors.errors
   }
 
+  /// Fields that were left empty where that has an effect which a template's writer may not expect.
+  public static func emptyFields(in document: Value) -> [FieldError] {
+    var found: [FieldError] = []
+    func look(at map: Value, _ path: String, _ effects: KeyValuePairs<String, String>) {
+      for (name, effect) in effects where map[name] == Value.null {
+        found.append(
+          FieldError(
+            path: "\(path).\(name)",
+            reason: "has no value, so \(effect); give a value or leave the field out"))
+      }
+    }
+    for (index, service) in (document["services"]?.list ?? []).enumerated() {
+      let path = "services[\(index)]"
+      let export = service["export"] ?? .null
+      look(at: service, path, ["export": "the service is not exported"])
+      look(
+        at: export, "\(path).export",
+        ["headless": "it is false", "affinity": "the slice's policy applies"])
+      for (index, port) in (service["ports"]?.list ?? []).enumerated() {
+        look(
+          at: port, "\(path).ports[\(index)]",
+          ["protocol": "it is TCP", "targetPort": "it equals port"])
+      }
+      for (index, endpoint) in (service["endpoints"]?.list ?? []).enumerated() {
+        look(at: endpoint, "\(path).endpoints[\(index)]", ["ready": "it is true"])
+      }
+      if export["headless"]?.truth == true, service["ports"] == .list([]) {
+        found.append(
+          FieldError(
+            path: "\(path).ports",
+            reason: "is empty, so all ports are open; list the ports, or leave the field out"))
+      }
+    }
+    return found
+  }
+
   /// The document of a services file with this content.
   public var document: Value {
     let workloads: [Value] = workloads.map {
@@ -249,6 +285,9 @@ extension LocalService {
       }
     }
     if let export = reader.map("export") { self.export = Export(export) }
+    if export?.headless == true, reader.isNull("ports") {
+      reader.report("ports", "is empty; list the ports, or leave the field out to open all")
+    }
     reader.refuseUnknownFields()
     guard let namespace, let name else { return nil }
     service = ServiceName(namespace: namespace, name: name)
