@@ -251,7 +251,10 @@ struct HealthRoutes: Sendable {
   let metrics: MetricsText
 
   func add(to router: Router<APIContext>) {
-    router.get("healthz") { _, _ in Response.text("ok\n") }
+    router.get("healthz") { _, _ -> Response in
+      guard let hang = service.hang else { return Response.text("ok\n") }
+      return Response.text("\(hang)\n", status: .serviceUnavailable)
+    }
     router.get("readyz") { request, _ in
       let readiness = await service.readiness()
       // As at an API server of Kubernetes: what a probe leaves out stays in the answer.

@@ -5,6 +5,8 @@ public import Replication
 /// `APIProblem` for what the caller can understand or mend.
 public protocol PeerService: Sendable {
   func status() async throws -> APIStatus
+  /// For `/healthz`: what hangs, or `nil` if the peer works. Waits for nothing.
+  var hang: String? { get }
   /// For `/readyz`; never throws, since "not ready" is an answer.
   func readiness() async -> APIReadiness
   func members() async throws -> [APIMember]

@@ -32,6 +32,7 @@ public final class PeerHost: Service, Sendable {
   private let joined = Mutex<Joined?>(nil)
   private let phase: Mutex<(APIStatus.Phase, String)>
   let lock = AsyncLock()
+  let watchdog = Watchdog()
   let joinEvents = AsyncStream<(PeerEngine, JoinEvent)>.makeStream()
 
   struct Joined: Sendable {
@@ -73,11 +74,27 @@ public final class PeerHost: Service, Sendable {
   }
 
   public func run() async throws {
+    let watching = Task { await watch() }
+    defer { watching.cancel() }
     try await begin()
     let following = Task { await followJoining() }
     try await gracefulShutdownOrNever()
     following.cancel()
     await end()
+  }
+
+  public var hang: String? { watchdog.problem }
+
+  private func watch() async {
+    var known: String?
+    while (try? await Task.sleep(for: Watchdog.interval)) != nil {
+      watchdog.tick(probing: group)
+      let problem = watchdog.problem
+      if let problem, known == nil {
+        logger.error("the daemon does not work; restart it", metadata: ["reason": "\(problem)"])
+      }
+      known = problem
+    }
   }
 
   /// Joins with the first available: the directory's own identity, a token, or nothing yet.
@@ -106,10 +123,11 @@ public final class PeerHost: Service, Sendable {
       return token.trimmingCharacters(in: .whitespacesAndNewlines)
     }
     guard let path = configuration.joinTokenFile else { return nil }
-    guard let data = FileManager.default.contents(atPath: path) else {
-      throw APIProblem.badRequest("The join token file \(path) cannot be read.")
+    do throws(LocatedError) {
+      return try TextInput.read(path, limit: YAMLDocument.maximumBytes)
+    } catch {
+      throw APIProblem.badRequest("The join token file cannot be read: \(error).")
     }
-    return String(decoding: data, as: UTF8.self)
   }
 
   private func checkName(_ identity: PeerIdentity) throws {
@@ -299,12 +317,12 @@ public final class PeerHost: Service, Sendable {
       return try await started(
         StandalonePlatform(
           configuration: configuration, identity: identity, engine: engine, store: store,
-          registry: registry, loop: group.next(), logger: logger))
+          registry: registry, loop: group.next(), watchdog: watchdog, logger: logger))
     case .kubernetes:
       return try await started(
         try KubernetesPlatform(
           configuration: configuration, engine: engine, store: store, registry: registry,
-          loop: group.next(), logger: logger))
+          loop: group.next(), watchdog: watchdog, logger: logger))
     }
   }
 

@@ -32,6 +32,7 @@ final class KubernetesPlatform: Platform {
   let logger: Logger
   private let consent: ExportReader.Consent
   private let access: ClusterAccess
+  private let watchdog: Watchdog
   let transport: APITransport
   let dns: DNSServer
   /// Of load balancers that have names.
@@ -96,8 +97,9 @@ final class KubernetesPlatform: Platform {
 
   init(
     configuration: DaemonConfiguration, engine: PeerEngine, store: ChangesetStore,
-    registry: MetricsRegistry, loop: any EventLoop, logger: Logger
+    registry: MetricsRegistry, loop: any EventLoop, watchdog: Watchdog, logger: Logger
   ) throws {
+    self.watchdog = watchdog
     self.configuration = configuration
     self.engine = engine
     self.store = store
@@ -285,7 +287,9 @@ final class KubernetesPlatform: Platform {
       if wait > .zero { try? await Task.sleep(for: wait) }
       state.withLock { $0.isDirty = false }
       let start = SystemClock.now.instant
+      let work = watchdog.begin("planning")
       await pass()
+      watchdog.end(work)
       state.withLock {
         $0.lastPass = SystemClock.now.instant
         $0.passTime = $0.lastPass - start

@@ -2,6 +2,7 @@ internal import Base
 internal import Controller
 internal import Diagnosis
 internal import DiagnosisIO
+internal import Dispatch
 internal import Feeds
 internal import Glibc
 internal import Host
@@ -12,6 +13,7 @@ internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication
+internal import ServiceLifecycle
 internal import Slices
 internal import Standalone
 internal import Synchronization
@@ -35,12 +37,17 @@ final class StandalonePlatform: Platform {
   private let rules: PacketRules
   let dns: DNSServer
   private let state: Mutex<State>
+  private let watchdog: Watchdog
+  /// Reads the services file. A large file or a slow disk delays nothing else.
+  private let reader = DispatchQueue(label: "services")
 
   private struct State {
     var pass: StandalonePass
     var file: ServicesFile?
     /// The file's current errors.
     var fileProblems: [LocatedError] = []
+    var fileWarnings: [LocatedError] = []
+    var isReading = false
     var failing = FailedSlices()
     /// By slice, why no gateway serves it.
     var gatewayRefusals: [String: String] = [:]
@@ -80,8 +87,10 @@ final class StandalonePlatform: Platform {
 
   init(
     configuration: DaemonConfiguration, identity: PeerIdentity, engine: PeerEngine,
-    store: ChangesetStore, registry: MetricsRegistry, loop: any EventLoop, logger: Logger
+    store: ChangesetStore, registry: MetricsRegistry, loop: any EventLoop, watchdog: Watchdog,
+    logger: Logger
   ) {
+    self.watchdog = watchdog
     self.configuration = configuration
     self.engine = engine
     self.store = store
@@ -111,10 +120,12 @@ final class StandalonePlatform: Platform {
       if configuration.standalone.dnsClients == "all" { $0.pass.clients = .all }
       $0.pass.controller.inherited = rules.inherited
       $0.file = configuration.standalone.services.map(ServicesFile.init)
-      $0.pass.services = $0.file?.remembered(in: store) ?? LocalServices()
     }
     // Before the first pass: the remembered services may be those of an old volume.
-    _ = readServices()
+    guard await readFirstServices() else {
+      // A pass without the services would withdraw them.
+      return state.withLock { $0.isStopped = true }
+    }
     try await dns.start(configuration.standalone.dnsListen, zones: engine.identity.genesis.zones)
     engine.publish(networks: HostNetworks.networks())
     gateways.open { [weak self] in self?.wake() }
@@ -160,7 +171,9 @@ final class StandalonePlatform: Platform {
   var gatewayStatuses: [GatewayStatus] { gateways.statuses }
   var gatewayProblem: String? { gateways.problem }
   var lostGateways: [String] { gateways.lost }
-  var inputProblems: [String] { state.withLock { $0.fileProblems.map(\.description) } }
+  var inputProblems: [String] {
+    state.withLock { ($0.fileProblems + $0.fileWarnings).map(\.description) }
+  }
   var nameServers: [IPEndpoint] { configuration.standalone.dnsListen }
   var failedSlices: [String: String] { state.withLock { $0.failing.reported } }
   var hostSlices: [NodeSlice]? { state.withLock { $0.latest?.rules ?? [] } }
@@ -173,8 +186,9 @@ final class StandalonePlatform: Platform {
       slices: (hostSlices ?? []).filter { failedSlices[$0.slice] == nil },
       services: state.withLock { $0.pass.services },
       nameServers: nameServers, showsNamesToAll: configuration.standalone.dnsClients == "all")
+    let problems = state.withLock { $0.fileProblems }
     return await host.findings(isThorough: isThorough)
-      + inputProblems.map { Finding(.servicesFileInvalid, "file/services", $0) }
+      + problems.map { Finding(.servicesFileInvalid, "file/services", $0.description) }
   }
 
   func access() async -> (counts: AccessCounts, callers: Callers) {
@@ -189,12 +203,38 @@ final class StandalonePlatform: Platform {
 
   // MARK: What asks for a pass
 
+  /// - Returns: `false` if the daemon begins to stop meanwhile.
+  private func readFirstServices() async -> Bool {
+    guard let file = state.withLock({ $0.file }) else { return true }
+    let (ends, end) = AsyncStream<Bool>.makeStream()
+    reader.async {
+      let remembered = file.remembered(in: self.store)
+      self.state.withLock { $0.pass.services = remembered }
+      _ = self.readServices()
+      end.yield(true)
+    }
+    return await withGracefulShutdownHandler {
+      for await isRead in ends { return isRead }
+      return false
+    } onGracefulShutdown: {
+      end.finish()
+    }
+  }
+
+  /// Runs on `reader`, and holds no lock while it reads.
+  ///
   /// - Returns: whether the file has new content.
   private func readServices() -> Bool {
-    let read = state.withLock { state -> Result<ServicesFile.Content?, LocatedError> in
-      let old = state.pass.services
-      return Result { () throws(LocatedError) in try state.file?.readIfChanged(keeping: old) }
+    guard var file = state.withLock({ $0.file }) else { return false }
+    let old = state.withLock { $0.pass.services }
+    let work = watchdog.begin("reading the services file")
+    defer { watchdog.end(work) }
+    let read = Result { () throws(LocatedError) in try file.readIfChanged(keeping: old) }
+    let isStopped = state.withLock { [file] state in
+      state.file = file
+      return state.isStopped
     }
+    guard !isStopped else { return false }
     switch read {
     case .success(let content?):
       keep(content)
@@ -210,14 +250,19 @@ final class StandalonePlatform: Platform {
   }
 
   private func lookAtServices() {
-    let isChanged = readServices()
+    if state.withLock({ $0.file != nil && !exchange(&$0.isReading, with: true) }) {
+      reader.async {
+        if self.readServices() { self.wake() }
+        self.state.withLock { $0.isReading = false }
+      }
+    }
     let isUnsure = state.withLock { state in
       state.latest?.isUnsure == true && SystemClock.now.instant - state.looked >= Self.doubtInterval
     }
     let isDue =
       state.withLock { $0.pass.controller.nextMilliseconds ?? .max }
       <= SystemClock.now.wallMilliseconds
-    if isChanged || isUnsure || isDue { wake() }
+    if isUnsure || isDue { wake() }
     gateways.look()
     Task { await host.look() }
     reportInForce()
@@ -248,6 +293,10 @@ final class StandalonePlatform: Platform {
     state.withLock {
       $0.pass.services = content.services
       $0.fileProblems = content.problems
+      $0.fileWarnings = Array(content.warnings.prefix(Self.loggedRefusals))
+    }
+    for warning in content.warnings.prefix(Self.loggedRefusals) {
+      logger.warning("empty field in the services file", metadata: ["field": "\(warning)"])
     }
     for problem in content.problems.prefix(Self.loggedRefusals) {
       logger.error(
@@ -289,6 +338,8 @@ final class StandalonePlatform: Platform {
   // MARK: One pass
 
   private func pass() async {
+    let work = watchdog.begin("planning")
+    defer { watchdog.end(work) }
     let (published, reachable) = (gateways.published, gateways.reachable)
     let around = Surroundings()
     let networks = LocalNetworks(addresses: around.addresses, attached: around.attached)
@@ -351,6 +402,8 @@ final class StandalonePlatform: Platform {
   /// Settles outcomes until the newest is done.
   private func settle() async {
     while let outcome = nextUnsettled() {
+      let work = watchdog.begin("changing the host's routes and packet rules")
+      defer { watchdog.end(work) }
       let failure = await host.keep(outcome.needs)
       let isLoaded = await rules.load(outcome.rules)
       if !isLoaded || failure != nil { wakeAgain() }

@@ -197,6 +197,9 @@ import Testing
             + "status=\"503\"} 1\n"))
       #expect(metrics.text.contains("route=\"NotFound\",status=\"404\"} 1\n"))
       #expect(try await server.local("/healthz").status == 200)
+      server.peer.hanging.withLock { $0 = "planning hangs" }
+      let health = try await server.health("/healthz")
+      #expect(health.status == 503 && health.text == "planning hangs\n")
     }
   }
 }

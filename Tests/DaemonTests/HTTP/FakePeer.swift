@@ -14,6 +14,8 @@ final class FakePeer: PeerService {
   let pushed = Mutex<[[UInt8]]>([])
   let queries = Mutex<[APILogQuery]>([])
   let ready = Mutex(true)
+  let hanging = Mutex<String?>(nil)
+  var hang: String? { hanging.withLock { $0 } }
   let genesisBody = Mutex("")
   let failure = Mutex<(any Error)?>(nil)
   let otherReader = Mutex<PublicKey?>(nil)
