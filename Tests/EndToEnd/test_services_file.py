@@ -78,6 +78,13 @@ class ServicesFile(unittest.TestCase):
             subprocess.run(["touch", "-c", "-m", target], check=True)
             clusters.eventually(lambda: self.answers(demo.NAME.replace("web", name)), 10, name)
 
+    def test_files_of_a_windows_editor_are_read(self):
+        web, = self.b.services["services"]
+        text = json.dumps({"services": [{**web, "name": "wide", "export": {**web["export"], "headless": None}}]}, indent=1)
+        self.file.write_bytes(text.replace("\n", "\r\n").encode("utf-16"))
+        clusters.eventually(lambda: self.answers(demo.NAME.replace("web", "wide")), 10, "the service")
+        self.assertIn("export.headless: has no value", json.dumps(self.b.api("/v1/status")["warnings"]))
+
     def test_a_restart_with_a_wrong_entry_withdraws_nothing(self):
         self.b.services["services"][0]["ports"] = [{"port": 70000}]
         self.b.write_services()
