@@ -6,6 +6,7 @@ package import Kubernetes
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOSSL
+internal import POSIX
 internal import Synchronization
 
 /// Carries requests to one API server over TLS.
@@ -231,6 +232,8 @@ package actor APITransport {
       case .connectTimeout, .readTimeout, .deadlineExceeded: throw .timedOut
       default: throw .unreachable("\(error)")
       }
+    } catch let error as IOError {
+      throw .unreachable(SystemError(code: error.errnoCode).reason)
     } catch is NIOTooManyBytesError {
       throw .tooLarge
     } catch let error as NIOSSLError {
