@@ -134,7 +134,11 @@ extension AdminSession {
     let path = Editor.path(for: name, environment: environment)
     do {
       let changed = try edit(manifest, original, in: path)
-      if let changed { try await send(changed) }
+      if var changed {
+        // The guard holds also if the comment was deleted in the editor.
+        changed.base = changed.base ?? base.hex
+        try await send(changed)
+      }
       try? Files.remove(path)
       return changed != nil
     } catch {

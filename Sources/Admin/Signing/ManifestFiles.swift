@@ -10,6 +10,8 @@ public struct ManifestFile: Sendable {
   public var manifest: SliceManifest
   /// The state that it was read from, where `get` or `edit` wrote it: `# base: 3f2a91c04b7e`.
   public var base: String?
+  /// Why its base comments cannot be used. They are only comments until `--if-unchanged` needs them.
+  private var baseProblem: String?
 
   public init(file: String, manifest: SliceManifest, base: String? = nil) {
     self.file = file
@@ -17,7 +19,37 @@ public struct ManifestFile: Sendable {
     self.base = base
   }
 
+  private init(file: String, manifest: SliceManifest, comments: [BaseComments.Comment]) {
+    self.init(file: file, manifest: manifest)
+    guard let first = comments.first else { return }
+    if let wrong = comments.first(where: { !Self.isBase($0.text) }) {
+      baseProblem =
+        "\(file):\(wrong.line): the base of slice \(manifest.name) is not \(Self.baseRule)"
+    } else if let other = comments.first(where: { $0.text != first.text }) {
+      baseProblem =
+        "\(file):\(other.line): slice \(manifest.name) has another base in line \(first.line)"
+    } else {
+      base = first.text
+    }
+  }
+
   static let baseMark = "# base: "
+  public static let baseRule = "1 to 64 of 0-9 and a-f"
+  /// Limit of the errors of one file that are listed.
+  private static let problemLimit = 100
+
+  /// Whether the text is a digest or its first digits.
+  public static func isBase(_ text: String) -> Bool {
+    (1...64).contains(text.utf8.count) && text.allSatisfy { $0.isASCII && $0.isHexDigit }
+  }
+
+  /// The base for `--if-unchanged`; `nil` if the document has none. Fails if it has one that cannot be used.
+  public func checkedBase() throws(AdminError) -> String? {
+    guard let baseProblem else { return base }
+    throw .usage(
+      "\(baseProblem)",
+      fix: "Nothing was sent. Keep the one `# base:` line that `starling get -o yaml` wrote.")
+  }
 
   /// Reads all files before anything is done with one.
   public static func read(_ paths: [String]) throws(AdminError) -> [ManifestFile] {
@@ -25,7 +57,8 @@ public struct ManifestFile: Sendable {
     var out: [ManifestFile] = []
     let expanded = paths.flatMap { path in
       let names = ((try? Files.names(in: path)) ?? []).filter { name in
-        !name.hasPrefix(".") && [".yaml", ".yml", ".json"].contains(where: name.hasSuffix)
+        !name.hasPrefix(".")
+          && [".yaml", ".yml", ".json"].contains(where: name.lowercased().hasSuffix)
       }
       return names.isEmpty ? [path] : names.map { "\(path)/\($0)" }
     }
@@ -44,17 +77,18 @@ public struct ManifestFile: Sendable {
   public static func parse(_ text: String, file: String) throws(AdminError) -> [ManifestFile] {
     let documents: [YAMLDocument]
     do throws(LocatedError) {
-      documents = try YAMLDocument.parseAll(text, file: file)
+      documents = try YAMLDocument.parseAll(text, file: file).flatMap(\.objects)
     } catch {
       throw .usage("\(error)")
     }
     guard !documents.isEmpty else { throw .usage("\(file): no manifest found") }
-    let bases = text.split(separator: "\n").filter { $0.hasPrefix(baseMark) }.map {
-      String($0.dropFirst(baseMark.utf8.count))
-    }
-    var out: [ManifestFile] = []
+    var slices: [SliceManifest] = []
     var problems: [String] = []
-    for (index, document) in documents.enumerated() {
+    for document in documents {
+      guard problems.count < problemLimit else {
+        problems.append("\(file): the remaining documents were not checked")
+        break
+      }
       if document.value["kind"]?.string == SignedChangesetFile.kind {
         throw .usage(
           "\(file): this is a signed changeset, not a manifest",
@@ -62,10 +96,7 @@ public struct ManifestFile: Sendable {
       }
       do throws(ManifestError) {
         switch try Manifest(document.value) {
-        case .slice(let slice):
-          let base =
-            documents.count == bases.count ? bases[index] : documents.count == 1 ? bases.first : nil
-          out.append(ManifestFile(file: file, manifest: slice, base: base))
+        case .slice(let slice): slices.append(slice)
         }
       } catch {
         problems += located(error, in: document)
@@ -75,7 +106,8 @@ public struct ManifestFile: Sendable {
       throw .usage(
         "\(lines: problems.joined(separator: "\n"))", fix: "Nothing was sent.")
     }
-    return out
+    let bases = BaseComments(text, starts: documents.map { $0.line(of: "") ?? 1 })
+    return zip(slices, bases.comments).map { ManifestFile(file: file, manifest: $0, comments: $1) }
   }
 
   static func located(_ error: ManifestError, in document: YAMLDocument) -> [String] {

@@ -39,7 +39,7 @@ public enum SignedChangesetFile {
   public static func read(_ text: String, file: String) throws(AdminError) -> [Changeset] {
     let documents: [YAMLDocument]
     do throws(LocatedError) {
-      documents = try YAMLDocument.parseAll(text, file: file)
+      documents = try YAMLDocument.parseAll(text, file: file).flatMap(\.objects)
     } catch {
       throw .usage("\(error)")
     }

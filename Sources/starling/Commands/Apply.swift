@@ -34,6 +34,9 @@ struct Apply: AsyncParsableCommand {
     guard base == nil || change.ifUnchanged else {
       throw ValidationError("--base needs --if-unchanged.")
     }
+    guard base.map(ManifestFile.isBase) ?? true else {
+      throw ValidationError("--base takes \(ManifestFile.baseRule), as `starling plan` prints it.")
+    }
   }
 
   func run() async throws {
@@ -42,8 +45,19 @@ struct Apply: AsyncParsableCommand {
       throw ValidationError("--base works with one slice only.")
     }
     var bases: [String: String] = [:]
-    for file in files { bases[file.manifest.name] = base ?? file.base }
-    try await common.session().change(change.request(bases: bases)) {
+    let session = try common.session()
+    for file in files where change.ifUnchanged {
+      let name = file.manifest.name
+      bases[name] = try base ?? file.checkedBase()
+      if bases[name] == nil {
+        session.note(
+          """
+          warning: \(file.file): slice \(name) has no base, so --if-unchanged sees only changes made \
+          from now on. Start from `starling get slice \(name) -o yaml`, or give --base.
+          """)
+      }
+    }
+    try await session.change(change.request(bases: bases)) {
       snapshot throws(AdminError) in
       try ChangePlan(applying: files, to: snapshot)
     }
