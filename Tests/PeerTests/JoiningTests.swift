@@ -64,7 +64,7 @@ private final class JoinWorld {
   }
 
   /// A peer with the token, or one without a secret.
-  func joining(_ number: UInt64, hasToken: Bool = true) -> NodeID {
+  func joining(_ number: UInt64, hasToken: Bool = true, reserving key: UInt64? = nil) -> NodeID {
     let signer = SimulatedCrypto.signer(number)
     var configuration = PeerConfiguration(
       genesis: set.genesis, cluster: Self.cluster, signer: signer, bootEpoch: 1,
@@ -74,6 +74,9 @@ private final class JoinWorld {
         token: hasToken ? token.id : set.genesis.id, subject: signer.publicKey,
         clusterSet: set.genesis.id, signedBy: hasToken ? tokenKey : signer),
       chain: hasToken ? [token] : [])
+    if let key {
+      configuration.joining?.reserve(with: SimulatedCrypto.signer(key), clusterSet: set.genesis.id)
+    }
     let node = start(configuration, with: [])
     let peer = ClusterInfo.Peer(key: signer.publicKey, addresses: configuration.addresses)
     handle(.record(ClusterInfo(certificateAuthority: [1], peers: [peer])), at: node)
@@ -189,6 +192,33 @@ private final class JoinWorld {
 }
 
 @Suite struct JoiningTests {
+  @Test(arguments: [false, true])
+  func aReservedKeyAdmitsOnePeer(throughARelay: Bool) {
+    let world = JoinWorld()
+    let asked = throughARelay ? world.relay : world.sponsor
+    // The token has no chain: an admin sends the grant.
+    for (node, other) in [(world.sponsor, world.relay), (world.relay, world.sponsor)] {
+      world.handle(.received(from: other, [.introduce([world.token])]), at: node)
+    }
+    let stranger = world.joining(99, hasToken: false, reserving: 501)
+    world.ask(asked, from: stranger)
+    #expect(world.admitted(by: asked).isEmpty)
+
+    let new = world.joining(100, hasToken: false, reserving: 500)
+    world.ask(asked, from: new)
+    #expect(world.hasJoined(new))
+
+    let thief = world.joining(101, hasToken: false, reserving: 500)
+    world.ask(asked, from: thief)
+    #expect(!world.hasJoined(thief))
+    #expect(world.admitted(by: asked) == [new])
+    #expect(world.admitted(by: world.sponsor) == [new])
+    let namesTheFirst = world.events[thief, default: []].contains {
+      if case .delayed(let reason) = $0 { reason.contains(world.fingerprint(new)) } else { false }
+    }
+    #expect(namesTheFirst)
+  }
+
   @Test(arguments: [false, true])
   func aTokenAdmitsOnePeer(throughARelay: Bool) {
     let world = JoinWorld()
