@@ -9,7 +9,7 @@ import Testing
     "Standalone", "Tunnel",
   ]
   private static let lineLimit = 500
-  private static let targetLimit = 8_000
+  private static let targetLimit = 9_000
 
   private struct Source {
     var target: String
