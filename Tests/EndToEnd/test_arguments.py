@@ -51,7 +51,8 @@ def test_a_wrong_value_is_refused_and_nothing_is_signed(peer, command, message):
 
 
 @pytest.mark.parametrize(
-    "options", [["--slice", "Blue"], ["--storage-class", "Fast SSD"], ["--context", "eu", "--address", "eu.example.org"]])
+    "options",
+    [["--slice", "Blue"], ["--storage-class", "Fast SSD"], ["--context", "eu", "--address", "eu.example.org"]])
 def test_install_checks_its_values_before_it_asks_a_cluster(peer, options):
     done = peer.lab.cli("install", "--dry-run", "--kubeconfig", peer.directory / "none", *options, check=False)
     assert done.returncode == 2

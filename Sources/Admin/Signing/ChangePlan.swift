@@ -113,7 +113,7 @@ public struct ChangePlan: Hashable, Sendable {
         .moved,
         "slice \(slice) changed meanwhile: its base is now \(current.short), not \(base); "
           + "nothing was sent",
-        fix: "Check `starling diff`, then try again.")
+        fix: "Run `starling get slice \(slice) -o yaml` again, and repeat your edit there.")
     }
   }
 }

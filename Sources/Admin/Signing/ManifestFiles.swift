@@ -63,6 +63,9 @@ public struct ManifestFile: Sendable {
       return names.isEmpty ? [path] : names.map { "\(path)/\($0)" }
     }
     for path in expanded {
+      guard !Files.exists("\(path)/.") else {
+        throw .usage("\(path): the folder has no .yaml, .yml or .json file")
+      }
       out += try parse(try TextFile.read(path), file: path == "-" ? "standard input" : path)
     }
     var files: [String: String] = [:]

@@ -108,7 +108,8 @@ struct YAMLReader {
         }
         merged = sources
       } else if let first = fields.updateValue(child, forKey: key.name) {
-        throw error(key.line, "is given twice, first in line \(first.place.line); remove one")
+        let cure = key.name == "apiVersion" ? "put a line with --- between documents" : "remove one"
+        throw error(key.line, "is given twice, first in line \(first.place.line); \(cure)")
       }
     }
     // The map's own fields win, then those of the earlier source (https://yaml.org/type/merge.html).

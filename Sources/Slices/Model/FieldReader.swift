@@ -212,6 +212,12 @@ struct FieldReader {
     }
   }
 
+  /// For a field whose default is the open one.
+  func refuseNothing(in name: String, cure: String) {
+    guard fields.contains(where: { $0.name == name && $0.value == .null }) else { return }
+    report(name, "has no value; \(cure)")
+  }
+
   /// For maps in which an absent field means "all": a template that left a value empty must not mean that.
   func refuseEmptyFields() {
     for field in fields where field.value == .null || field.value == [] {
@@ -251,6 +257,10 @@ struct FieldReader {
     ]
     let reason = "\(quoted(text)) is not valid"
     guard text.utf8.count <= 256 else { return reason }
+    // In small letters, months would become minutes.
+    if text.hasSuffix("M"), parse(text.lowercased()) is TimeSpan {
+      return "\(reason); write minutes as m, and months in days or hours"
+    }
     var repaired = text
     var cures: [String] = []
     for repair in repairs where repair.apply(repaired) != repaired {

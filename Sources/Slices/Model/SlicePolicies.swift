@@ -55,6 +55,8 @@ public enum TransportProtocol: String, CaseIterable, Hashable, Comparable, Senda
 
 extension SliceIsolation: SliceSection {
   init(reading reader: inout FieldReader) {
+    reader.refuseNothing(in: "enabled", cure: "write true or false")
+    reader.refuseNothing(in: "ports", cure: "name ports, or leave the field out to allow all")
     enabled = reader.bool("enabled") ?? false
     allowedNamespaces = reader.texts(
       "allowedNamespaces", limit: SliceMember.namespaceLimit, allowed: NameRules.labelRule
