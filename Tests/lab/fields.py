@@ -48,6 +48,9 @@ def describe(field):
     """Rows of (field, type, allowed values) for a field and the fields inside it."""
     reason, allowed = error(field, True)
     if not reason:
+        # A value that is short for a map is refused under the name of the map's field.
+        if field.endswith("[]") and error(field + ".unknown", 0)[0]:
+            return children(field + ".")
         return [(field, "boolean", "")]
     if "whole number" in reason:
         return [(field, "integer", allowed)]
