@@ -1,4 +1,4 @@
-public import Base
+internal import Base
 
 /// Keeps other clusters from the ports of a gateway's own addresses.
 ///
