@@ -169,6 +169,26 @@ import Testing
     #expect(statuses.allSatisfy { $0.failedHandshakes == 0 })
   }
 
+  /// The gateway gets a turn every 200 ms, and no far side answers.
+  @Test func aStarvedGatewayCallsAHundredLinksNoMoreOftenThanTen() {
+    let rates = [10, 100].map { count in
+      var network = SimulatedNetwork(seed: 1)
+      network.gateways = [network.makeGateway(0)]
+      network.gateways[0].handle(
+        .configure(Self.configs(0, of: count + 1, slices: 1)), network.time)
+      for turn in 0..<900 {
+        if turn == 300 { network.recorded = [] }
+        network.now = max(network.now, network.gateways[0].nextDeadline + .milliseconds(200))
+        network.step(to: network.now)
+      }
+      return (network.recorded.count, network.now)
+    }
+    let (few, many) = (rates[0], rates[1])
+    #expect(
+      many.0 > 0 && Int64(many.0) * few.1.nanoseconds <= 2 * Int64(few.0) * many.1.nanoseconds,
+      "\(rates)")
+  }
+
   @Test func keysChangeOnlyAfterData() throws {
     var network = fleet(2, slices: 1)
     network.run(for: .seconds(1_000))

@@ -36,10 +36,11 @@ extension TunnelControl {
       let last = queue.waiting.count - 1
       if last > 0 { queue.waiting.swapAt(Int.random(in: 0...last, using: &rng), last) }
       let number = queue.waiting.removeLast()
-      guard var handshake = links[number]?.initiating, handshake.phase == .queued else { continue }
+      guard let link = links[number], var handshake = link.initiating, handshake.phase == .queued
+      else { continue }
       queue.running.append((number, handshake.session, now + HandshakeQueue.turn + lateness * 10))
       handshake.phase = .flights
-      handshake.deadline = now + timing.handshakeTimeout + lateness * 30
+      handshake.deadline = now + timing.handshakeTimeout + self.lateness(of: link, now) * 30
       handshake.stream = FlightStream(timing: timing, roundTripTime: roundTrip(of: number, now))
       links[number]?.initiating = handshake
       touch(number)
@@ -49,7 +50,8 @@ extension TunnelControl {
 
   /// Returns the time that an answer of a link's far side is expected to take, if anything is known of it.
   func roundTrip(of number: Int, _ now: Instant) -> Duration? {
-    let (known, lateness) = (session(links[number]?.active)?.liveness.smoothed, lateness(now))
+    guard let link = links[number] else { return nil }
+    let (known, lateness) = (session(link.active)?.liveness.smoothed, lateness(of: link, now))
     return lateness == .zero ? known : (known ?? timing.retransmitAfter) + lateness * 3
   }
 }

@@ -162,7 +162,7 @@ extension TunnelControl {
       links[number]?.generation += 1
       links[number]?.respondedTo = datagram.salt
       links[number]?.responding = handshake
-      let deadline = now + timing.handshakeTimeout + lateness(now) * 30
+      let deadline = now + timing.handshakeTimeout + lateness(of: link, now) * 30
       links[number]?.responding?.deadline = deadline
       guard begin(\.responding, number, now, &effects) else { return }
     }

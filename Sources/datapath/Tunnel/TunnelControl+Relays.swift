@@ -69,12 +69,12 @@ extension TunnelControl {
   private func callsRelays(_ handshake: Handshake, _ link: Link, _ now: Instant) -> Bool {
     guard needsSession(link, now) else { return leavesNarrowPath(link, now) }
     return session(link.active)?.target.relay != nil
-      || age(of: handshake, now) >= timing.relayAfter
+      || age(of: handshake, link, now) >= timing.relayAfter
   }
 
   /// Returns how long the far side has had to answer. On a starved machine it may have had no turn yet.
-  func age(of handshake: Handshake, _ now: Instant) -> Duration {
-    now - handshake.startedAt - lateness(now) * 30
+  func age(of handshake: Handshake, _ link: Link, _ now: Instant) -> Duration {
+    now - handshake.startedAt - lateness(of: link, now) * 30
   }
 
   /// Returns the relays for a hello: those with the shortest whole way, and others in turn, because an offer may be
@@ -83,7 +83,7 @@ extension TunnelControl {
     _ handshake: Handshake, _ number: Int, _ link: Link, _ now: Instant,
     _ effects: inout [TunnelEffect]
   ) -> [TunnelTarget] {
-    let (isDue, age) = (callsRelays(handshake, link, now), age(of: handshake, now))
+    let (isDue, age) = (callsRelays(handshake, link, now), age(of: handshake, link, now))
     var relays = shorterRelay(link, now).map { [$0] } ?? []
     if isDue || !handshake.isOptional && age >= timing.relayAfter / 2 {
       let neighbours = neighbours(of: number)
@@ -95,7 +95,8 @@ extension TunnelControl {
           + Self.choose(count, of: earlier, fixed: 1, turn: turn)
         links[number]?.relays.calls += 1
       }
-      let count = age < timing.strangerRetryMost ? TunnelLimits.urgentSeeks : TunnelLimits.seeks
+      let isUrgent = age < timing.strangerRetryMost && lateness(of: link, now) == lateness(now)
+      let count = isUrgent ? TunnelLimits.urgentSeeks : TunnelLimits.seeks
       seek(number, at: count, of: neighbours, &effects)
     }
     return relays.map { .relay(link: $0, addressee: link.address) }

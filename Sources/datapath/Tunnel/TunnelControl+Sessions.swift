@@ -241,8 +241,9 @@ extension TunnelControl {
   mutating func tickSession(
     _ id: SessionID, _ now: Instant, _ effects: inout [TunnelEffect]
   ) {
-    let lateness = lateness(now)
-    if isOpen(id) { sessions[id.slot]?.liveness.lateness = lateness }
+    guard isOpen(id), let number = sessions[id.slot]?.link else { return }
+    let lateness = lateness(now) == .zero ? nil : links[number].map { self.lateness(of: $0, now) }
+    sessions[id.slot]?.liveness.lateness = lateness ?? .zero
     guard let session = session(id) else { return }
     if let closesAt = session.closesAt {
       if closesAt <= now { closeSession(id, tell: "another session took over", &effects) }

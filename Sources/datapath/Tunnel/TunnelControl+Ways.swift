@@ -23,10 +23,11 @@ extension TunnelControl {
       effects.append(.send(handshake.seal(.hello, keys: link.keys, crypto: crypto), to: target))
     }
     if !targets.isEmpty { handshake.hellos += 1 }
+    let pause = max(handshake.helloInterval, lateness(of: link, now) * 10)
     if !handshake.isOptional, now - handshake.startedAt >= timing.giveUpAfter {
-      handshake.helloAt = nextTurn(.hello, of: link, after: handshake.helloInterval, now)
+      handshake.helloAt = nextTurn(.hello, of: link, after: pause, now)
     } else {
-      handshake.helloAt = now + jittered(max(handshake.helloInterval, lateness(now) * 10))
+      handshake.helloAt = now + jittered(pause)
     }
     // The far side may still have the session.
     if let session = session(link.active), session.liveness.isLost {
@@ -56,7 +57,7 @@ extension TunnelControl {
       let triesSpare =
         handshake.isOptional
         ? isRelayed && hasAnswered(place, link: number, now)
-        : age(of: handshake, now) >= timing.sparePortAfter
+        : age(of: handshake, link, now) >= timing.sparePortAfter
       if triesSpare, !admitDatagrams(to: [place], of: link, now).isEmpty {
         targets += [usual, .address(place, from: sparePort(now, &effects))]
       } else if triesSpare, rng.next() % 3 == 0 {

@@ -221,6 +221,14 @@ public struct TunnelControl: Sendable {
   /// delay, and new handshakes would only add to the load.
   func lateness(_ now: Instant) -> Duration { now < late.until ? late.delay : .zero }
 
+  /// Returns the lateness that stretches the waits of one link. Links on which no packet depends share the gateway's
+  /// turns, so their repetitions together stay as few as those of ten links.
+  func lateness(of link: Link, _ now: Instant) -> Duration {
+    let own = lateness(now)
+    guard own > .zero, isQuiet(link, now) else { return own }
+    return max(own, min(own * numbers.count / 10, timing.quietLatenessMost))
+  }
+
   private mutating func noteLateness(_ now: Instant) {
     guard nextDeadline < now else { return }
     let delay = min(now - nextDeadline, timing.latenessMost)

@@ -102,6 +102,7 @@ public struct TunnelTiming: Sendable {
   /// The delays of the gateway's own timers that stretch its waits, and for how long.
   public var latenessLeast: Duration = .milliseconds(20)
   public var latenessMost: Duration = .seconds(1)
+  public var quietLatenessMost: Duration = .seconds(2)
   public var latenessMemory: Duration = .seconds(5)
   /// The silence after which the last way to a destination is given up. Other ways are preferred much earlier.
   public var giveUpAfter: Duration = .seconds(6)
