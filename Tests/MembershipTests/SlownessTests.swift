@@ -22,6 +22,19 @@ import Testing
     #expect(took <= .seconds(6) && network.falseEvictions().isEmpty)
   }
 
+  @Test func aStarvedMemberMakesEachKindOfCallSeldom() {
+    var slowness = Slowness()
+    func admitted(_ calls: [Membership.Call], at seconds: Int) -> [Bool] {
+      calls.map { slowness.admit($0, .zero + .seconds(seconds)) }
+    }
+    #expect(admitted([.probe, .probe], at: 0) == [true, true])
+    slowness.timerWasLate(by: .milliseconds(350), .zero)
+    #expect(admitted([.probe, .probe, .state], at: 0) == [true, false, true])
+    #expect(admitted([.probe], at: 6) == [false])
+    #expect(admitted([.probe, .probe], at: 7) == [true, false])
+    #expect(admitted([.probe, .probe], at: 11) == [true, true])
+  }
+
   @Test func oneMemberAloneSlowsNothing() {
     var slowness = Slowness()
     for _ in 0..<20 { slowness.answerWasLate(from: 1, after: .seconds(30), .zero) }

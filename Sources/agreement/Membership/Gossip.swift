@@ -121,7 +121,9 @@ extension Membership {
       }
     }
     sendNews(now, &effects)
-    gossipDue = broadcasts.isEmpty ? .distantFuture : now + configuration.gossipInterval
+    // Rounds that come faster than members can read them only add to the load.
+    let pause = max(configuration.gossipInterval, slowness.delay(now) / 4)
+    gossipDue = broadcasts.isEmpty ? .distantFuture : now + pause
   }
 
   mutating func takeBroadcasts(bytes: Int, copies: Int) -> [Evidence] {

@@ -16,7 +16,7 @@ extension Membership {
     if hasMoved, let slot = table.random(using: &rng, where: { $0.state == .left }) {
       startProbe(of: slot, .contact, now, &effects)
     }
-    contactSeed(&effects)
+    if admit(.seed, now: now) { contactSeed(&effects) }
   }
 
   private mutating func contactSeed(_ effects: inout [Effect]) {

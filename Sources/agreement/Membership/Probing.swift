@@ -151,7 +151,7 @@ extension Membership {
     probe.attempt += 1
     ping(probe.slot, sequence: probe.sequence | number, now, &effects)
     if probe.vouchers.isEmpty, number > 0 || (probe.purpose != .contact && needsRelay(probe.slot)) {
-      if number == 1 { effects.append(.streamProbe(table.id(probe.slot))) }
+      if number == 1, admit(.probe, now: now) { effects.append(.streamProbe(table.id(probe.slot))) }
       let likely = likelyRelays(for: probe, attempt: Int(number))
       for relay in chooseRelays(for: probe, beside: likely) {
         if !probe.asked.contains(relay) { probe.asked.append(relay) }

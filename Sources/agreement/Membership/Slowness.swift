@@ -1,4 +1,4 @@
-import Base
+public import Base
 
 /// Notices that everything is slow here: this process gets its turns late, or several members answer late.
 ///
@@ -15,10 +15,16 @@ struct Slowness: Sendable {
   /// Late answers that are kept, and failed probes whose answers may still come.
   private static let kept = 8
 
+  /// From this `delay` on, each kind of call is made once in ten times the delay, or in the longest pause.
+  private static let calls: (from: Duration, longestPause: Duration) = (
+    .milliseconds(500), .seconds(15)
+  )
+
   /// The longest recent delay of a timer.
   private var own = (delay: Duration.zero, until: Instant.zero)
   private var lateAnswers: [(slot: Int32, delay: Duration, until: Instant)] = []
   private var failed: [Probe] = []
+  private var nextCalls: [Membership.Call: Instant] = [:]
 
   /// Returns the time that any answer may take now. One member alone cannot raise it.
   func delay(_ now: Instant) -> Duration {
@@ -28,6 +34,14 @@ struct Slowness: Sendable {
       delay = max(delay, recent.dropFirst().first ?? .zero)
     }
     return min(delay, Self.limit)
+  }
+
+  mutating func admit(_ call: Membership.Call, _ now: Instant) -> Bool {
+    let delay = delay(now)
+    guard delay >= Self.calls.from else { return true }
+    guard now >= nextCalls[call] ?? now else { return false }
+    nextCalls[call] = now + min(delay * 10, Self.calls.longestPause)
+    return true
   }
 
   mutating func timerWasLate(by delay: Duration, _ now: Instant) {
@@ -50,4 +64,15 @@ struct Slowness: Sendable {
     else { return }
     answerWasLate(from: slot, after: now - failed.remove(at: index).started, now)
   }
+}
+
+extension Membership {
+  /// The reasons to use a stream that come again by themselves.
+  public enum Call: Hashable, Sendable { case probe, members, state, seed }
+
+  /// Returns whether such a call may be made now, and counts it.
+  ///
+  /// A call may need a TLS handshake. Starved members that answer those read no datagrams meanwhile, and each lost
+  /// datagram would cause more calls.
+  public mutating func admit(_ call: Call, now: Instant) -> Bool { slowness.admit(call, now) }
 }

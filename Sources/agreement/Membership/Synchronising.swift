@@ -57,6 +57,7 @@ extension Membership {
     let isYoung = now - started < Self.youth && table.count(.unknown) > 0
     let isEager = isYoung || sync.changes >= SyncState.turmoil
     guard isEager || now - sync.lastChange > configuration.syncPeriodMinimum else { return }
+    guard admit(.members, now: now) else { return }
     requestSync(with: slot, now: now, &effects)
     (sync.changes, sync.redirects) = (0, 0)
     sync.due = now + (isEager ? .milliseconds(500) : sync.period) + jitter(upTo: .milliseconds(250))

@@ -97,8 +97,9 @@ extension Peer {
         }
       }
     }
-    if !named.isEmpty {
-      recover(named, from: node, now: now, effects: &effects)
+    guard !named.isEmpty else { return }
+    recover(named, from: node, now: now, effects: &effects)
+    if recovery != nil || membership.admit(.state, now: now.instant) {
       sync(.digests(named, from: node), now: now, effects: &effects)
     }
   }

@@ -47,6 +47,8 @@ public final class DatagramEndpoint: Sendable {
       channel, writer in
       let options = channel.syncOptions
       try options?.setOption(.datagramVectorReadMessageCount, value: readBatch)
+      // A busy loop comes by seldom, and should then empty the socket.
+      try options?.setOption(.maxMessagesPerRead, value: 16)
       try options?.setOption(
         .recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: readBatch * slot))
       if address.address.value == 0 { try options?.setOption(.receivePacketInfo, value: true) }
