@@ -61,6 +61,19 @@ import Testing
     #expect(kernel.loaded.last == NodeRules.removal)
   }
 
+  @Test func aChangeOfAccessLeavesTheOtherTableAlone() throws {
+    var (kernel, loader, blue) = try (Kernel(), RuleLoader(), slice("blue"))
+    #expect(kernel.load([blue], &loader) == nil)
+    for access in [AccessFilter(["enforced": true]), nil] {
+      blue.access = access
+      #expect(kernel.load([blue], &loader) == nil)
+      #expect(kernel.loaded.last == NodeRules.accessScript([blue]))
+      #expect(loader.inForce == ["blue": blue])
+    }
+    loader.forget()
+    #expect(loader.begin([blue]) == .load(NodeRules.script([blue])))
+  }
+
   @Test func aFailureOfNoSliceIsReportedAndChangesNothing() throws {
     var loader = RuleLoader()
     let slices = try [slice("blue")]

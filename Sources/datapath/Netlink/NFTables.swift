@@ -153,18 +153,6 @@ public struct NFBaseChain: Hashable, Sendable {
   }
 }
 
-/// The number that the kernel raises with each transaction of nftables in a network namespace (`NFTA_GEN_ID` in
-/// `linux/netfilter/nf_tables.h`).
-public enum NFGeneration {
-  public static var request: [UInt8] {
-    NFMessage.getGeneration.message(flags: NetlinkNumbers.acknowledge, family: 0).bytes
-  }
-
-  public static func number(in replies: [NetlinkReply]) -> Int64? {
-    NFMessage.items(replies).first?.1[1].map(NFMessage.number)
-  }
-}
-
 /// `NFT_MSG_...`. The first attribute of each is the table's name.
 enum NFMessage: UInt16 {
   case newTable = 0
@@ -174,7 +162,6 @@ enum NFMessage: UInt16 {
   case getChain = 4
   case newRule = 6
   case getRule = 7
-  case getGeneration = 16
   case newObject = 18
   case getObject = 19
 

@@ -83,7 +83,16 @@ public struct RuleLoader: Sendable {
     let rules = Dictionary(slices.map { ($0.slice, $0) }) { $1 }
     guard rules != inForce else { return .done(failure: nil) }
     phase = .loading(rules, isRetry: isRetry)
+    if rules.mapValues(Self.unfiltered) == inForce.mapValues(Self.unfiltered) {
+      return .load(NodeRules.accessScript(slices))
+    }
     return .load(slices.isEmpty ? NodeRules.removal : NodeRules.script(slices))
+  }
+
+  private static func unfiltered(_ slice: NodeSlice) -> NodeSlice {
+    var out = slice
+    out.access = nil
+    return out
   }
 
   private mutating func check(

@@ -5,7 +5,7 @@ internal import POSIX
 
 /// Keeps one table, such as that of `HostRules`, in the node's own network, where the agent runs no `nft`.
 struct HostTable {
-  private var loaded: (table: NFTable, contents: [[UInt16: [UInt8]]])?
+  private var loaded: (table: NFTable, fingerprint: Int?)?
   private var forwarded = ForwardCounters()
 
   /// If the kernel still has what was loaded last, nothing is loaded.
@@ -13,12 +13,12 @@ struct HostTable {
   /// - Returns: whether the kernel lacked the table until now.
   @discardableResult
   mutating func load(_ table: NFTable) throws -> Bool {
-    let found = try Self.contents(of: table)
-    if found.isEmpty, table.chains.isEmpty { return false }
-    if loaded?.table == table, loaded?.contents == found { return false }
+    let found = try table.fingerprint()
+    if found == nil, table.chains.isEmpty { return false }
+    if loaded?.table == table, loaded?.fingerprint == found { return false }
     try Self.request(table.replacement, "cannot write the nftables table inet \(table.name)")
-    loaded = (table, try Self.contents(of: table))
-    return found.isEmpty
+    loaded = (table, try table.fingerprint())
+    return found == nil
   }
 
   /// Returns which chain of another program drops the slices' connections, with the fix; `nil` if they pass.
@@ -32,10 +32,6 @@ struct HostTable {
         + "unless a NetworkPolicy refused them, run there: "
         + chain.fix(prefix: NodePacketRules.hostLink, isLast: true)
     }
-  }
-
-  private static func contents(of table: NFTable) throws -> [[UInt16: [UInt8]]] {
-    table.contents(try table.listing.flatMap { try request($0) })
   }
 
   @discardableResult

@@ -17,10 +17,8 @@ actor HostKeeper {
   private var forwarding: Forwarding
   /// `nil` until the peer knows its slices: then all stays as the last process has left it.
   private var needs: HostNeeds?
-  /// The script in force, and how the kernel listed it then; `nil` if unknown.
-  private var loaded: (script: String, listing: String?)?
-  /// The `HostKernel.ruleGeneration` at which the listing was last found unchanged.
-  private var checked: Int64?
+  /// The script in force, and the table's fingerprint then; `nil` if unknown.
+  private var loaded: (script: String, fingerprint: Int?)?
   private var watch: NetworkWatch?
   private var isStale = true
   private var failure: String?
@@ -59,13 +57,9 @@ actor HostKeeper {
   func check() async {
     await inTurn { keeper in
       await keeper.sweep()
-      guard let expected = keeper.loaded?.listing else { return }
-      let generation = HostKernel.ruleGeneration
-      guard generation == nil || generation != keeper.checked else { return }
-      guard await Self.listing() != expected else {
-        keeper.checked = generation
-        return
-      }
+      guard let loaded = keeper.loaded, loaded.script != GuardTable.removal else { return }
+      let found = HostKernel.fingerprint(of: GuardTable.table)
+      guard found == nil || found != loaded.fingerprint else { return }
       (keeper.loaded, keeper.isStale) = (nil, true)
     }
     await refresh()
@@ -194,8 +188,7 @@ actor HostKeeper {
   private func load(_ script: String) async throws(CommandError) {
     guard script != loaded?.script else { return }
     try await CommandRunner.run("nft", ["-f", "-"], input: script)
-    // Without a listing the table is gone already, and the next check has to differ.
-    loaded = (script, script == GuardTable.removal ? nil : await Self.listing() ?? "")
+    loaded = (script, HostKernel.fingerprint(of: GuardTable.table))
   }
 
   private static func listing() async -> String? {

@@ -33,10 +33,9 @@ enum HostKernel {
       present.contains)
   }
 
-  /// Changes with each change of nftables; `nil` if the kernel does not say. It saves starting `nft` for a listing.
-  static var ruleGeneration: Int64? {
-    let replies = try? NetlinkSocket(.netfilter).request(NFGeneration.request, "nftables")
-    return replies.flatMap(NFGeneration.number)
+  /// Returns the fingerprint of a table of the family `inet`; `nil` if it is missing or cannot be read.
+  static func fingerprint(of table: String) -> Int? {
+    try? NFTable(String(table.trimmingPrefix("inet "))).fingerprint()
   }
 
   static func guardedRanges() throws(SystemError) -> Set<IPPrefix> {

@@ -17,13 +17,9 @@ final class PacketRules: Sendable {
 
   private struct State {
     var loader = RuleLoader()
-    /// How the kernel lists them, as long as no other program changes them; `nil` while they change.
-    var listing: String?
-    /// The `HostKernel.ruleGeneration` at which the listing was last found unchanged.
-    var checked: Int64?
+    /// Those of the tables right after the last change; `nil` while they change.
+    var fingerprints: [Int?]?
     var areLost = false
-    /// The number of calls of `load`.
-    var loads: UInt64 = 0
     /// By slice, why the host loaded no packet rules at all.
     var failures: [String: String] = [:]
   }
@@ -49,10 +45,10 @@ final class PacketRules: Sendable {
 
   /// - Returns: `false` if it failed for a reason of this machine.
   func load(_ slices: [NodeSlice]) async -> Bool {
-    let (before, listing, areLost, load) = state.withLock { state in
-      defer { (state.listing, state.areLost) = (nil, false) }
-      state.loads += 1
-      return (state.loader, state.listing, state.areLost, state.loads)
+    // A load may replace one table only, and the other has to be intact then.
+    if slices.contains(where: { inForce[$0.slice] != $0 }) { _ = self.areLost() }
+    let (before, fingerprints, areLost) = state.withLock {
+      ($0.loader, $0.fingerprints.take(), exchange(&$0.areLost, with: false))
     }
     var loader = before
     if areLost { loader.forget() }
@@ -64,9 +60,9 @@ final class PacketRules: Sendable {
         "slice not served", metadata: ["slice": "\(slice)", "reason": "\(refusal.reason)"])
     }
     let isChanged = loader.inForce != known
+    let present = isChanged ? Self.fingerprints(loader) : fingerprints
     state.withLock { state in
-      state.loader = loader
-      state.listing = isChanged ? nil : listing
+      (state.loader, state.fingerprints) = (loader, present)
       state.failures = loader.lagging.reduce(into: [:]) {
         $0[$1] = failure?.description
       }
@@ -75,7 +71,6 @@ final class PacketRules: Sendable {
       save(Array(loader.inForce.values))
       forgetOutdatedFlows(from: known, to: loader.inForce)
     }
-    if isChanged || listing == nil { Task { await self.remember(load) } }
     return failure == nil
   }
 
@@ -95,28 +90,11 @@ final class PacketRules: Sendable {
     }
   }
 
-  /// Notes how the kernel lists the rules of one `load`, unless another has begun. No pass waits for that.
-  private func remember(_ load: UInt64) async {
-    guard state.withLock({ $0.loads == load && !$0.loader.inForce.isEmpty }) else { return }
-    // Without a listing the rules are gone already, and the next check has to differ.
-    let listing = await list() ?? ""
-    state.withLock { if $0.loads == load { $0.listing = listing } }
-  }
-
   /// Returns whether the kernel has other rules than those that were loaded. The next `load` puts them back.
-  func areLost() async -> Bool {
-    guard let expected = state.withLock({ $0.loader.inForce.isEmpty ? nil : $0.listing }) else {
-      return false
-    }
-    let generation = HostKernel.ruleGeneration
-    guard generation == nil || generation != state.withLock({ $0.checked }) else { return false }
-    guard await list() != expected else {
-      state.withLock { $0.checked = generation }
-      return false
-    }
-    return state.withLock { state in
-      // A load in the meantime has changed them itself.
-      state.areLost = state.listing == expected
+  func areLost() -> Bool {
+    state.withLock { state in
+      guard let expected = state.fingerprints else { return false }
+      state.areLost = expected.contains(nil) || Self.fingerprints(state.loader) != expected
       return state.areLost
     }
   }
@@ -161,17 +139,9 @@ final class PacketRules: Sendable {
     }
   }
 
-  /// Without counters and without the elements of sets.
-  private func list() async -> String? {
-    let isFiltered = state.withLock { $0.loader.inForce.values.contains { $0.access != nil } }
-    var out = ""
-    for table in [NodeRules.table] + (isFiltered ? ["inet \(AccessScript.table)"] : []) {
-      guard
-        let text = try? await CommandRunner.run(
-          "nft", ["--stateless", "--terse", "list table \(table)"])
-      else { return nil }
-      out += text
-    }
-    return out
+  private static func fingerprints(_ loader: RuleLoader) -> [Int?] {
+    let isFiltered = loader.inForce.values.contains { $0.access != nil }
+    let tables = [NodeRules.table] + (isFiltered ? [AccessScript.table] : [])
+    return loader.inForce.isEmpty ? [] : tables.map(HostKernel.fingerprint)
   }
 }

@@ -225,7 +225,7 @@ final class StandalonePlatform: Platform {
     if executor.hasNetworkChanged { passes.wake() }
     await dns.followAddresses()
     await host.check()
-    guard await rules.areLost() else { return }
+    guard rules.areLost() else { return }
     logger.warning("another program changed the packet rules; restoring them")
     passes.wake()
   }

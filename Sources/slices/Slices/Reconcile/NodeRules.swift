@@ -11,12 +11,6 @@ public enum NodeRules {
   /// Returns the script that replaces all rules with those of these slices.
   public static func script(_ slices: [NodeSlice]) -> String {
     let whole = slices.sorted { $0.slice < $1.slice }
-    var access = AccessScript(.host)
-    for slice in whole {
-      for part in slice.families {
-        access.add(slice.access, slice: slice.slice, device: slice.device, block: part.block)
-      }
-    }
     let slices = whole.flatMap(\.families)
     var out = Script()
     out.block("table \(table)") { out in
@@ -57,7 +51,18 @@ public enum NodeRules {
       chain("forward", "filter", "forward", "filter", &out) { slices.flatMap { filter($0) } }
       chain("input", "filter", "input", "filter", &out) { slices.flatMap { input($0) } }
     }
-    return deletion + out.text + access.text
+    return deletion + out.text + accessScript(whole)
+  }
+
+  /// Returns the script that replaces only the access filters.
+  public static func accessScript(_ slices: [NodeSlice]) -> String {
+    var access = AccessScript(.host)
+    for slice in slices.sorted(by: { $0.slice < $1.slice }) {
+      for part in slice.families {
+        access.add(slice.access, slice: slice.slice, device: slice.device, block: part.block)
+      }
+    }
+    return access.text
   }
 
   /// Deletes all rules. The table is declared first, so that this works without one as well.
