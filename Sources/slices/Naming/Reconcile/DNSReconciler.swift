@@ -95,7 +95,7 @@ public struct DNSReconciler: Sendable {
         }
       }
       let names =
-        kept.flatMap { changed.isEmpty ? $0 : nil }
+        kept.flatMap { changed.isEmpty && made[slice.name]?.slice.dns == slice.dns ? $0 : nil }
         ?? SliceNames(slice, sources, keeping: kept, but: changed)
       next[slice.name] = Made(
         slice: slice,
@@ -112,16 +112,22 @@ public struct DNSReconciler: Sendable {
 }
 
 extension SliceView {
-  /// Returns the services that differ; `nil` if anything else differs that may matter to names. Gateways do not.
+  /// Returns the services that differ; `nil` if anything else differs that may matter to their records.
   fileprivate func services(changedSince old: SliceView) -> Set<ServiceName>? {
     func settings(_ slice: SliceView) -> SliceView {
       var out = slice
-      (out.services, out.problems) = ([], [])
+      (out.services, out.problems, out.access, out.dns.ttl) = ([], [], access, dns.ttl)
+      (out.qos, out.rotation, out.isolation, out.placement) = (qos, rotation, isolation, placement)
       for index in out.members.indices { out.members[index].gateways = [] }
       return out
     }
     guard settings(self) == settings(old) else { return nil }
-    return Set(services.filter { old.service($0.service) != $0 }.map(\.service))
+    // Access rules matter where there is a choice between clusters.
+    let mayChooseAnew = access != old.access
+    let edited = services.filter {
+      old.service($0.service) != $0 || mayChooseAnew && $0.exports.count > 1
+    }
+    return Set(edited.map(\.service))
       .union(old.services.map(\.service).filter { service($0) == nil })
   }
 }
