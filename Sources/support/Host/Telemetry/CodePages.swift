@@ -35,18 +35,29 @@ public enum CodePages {
     return released
   }
 
-  /// The addresses of what a `/proc/self/smaps` (proc(5)) lists as private mappings of files, not
+  /// The addresses of what a `/proc/self/smaps` (proc(5)) lists as private mappings of loaded programs and libraries, not
   /// writable, and without a page of their own: relocated constants have some.
+  ///
+  /// A file counts as loaded if a writable mapping of it follows. Other addresses may soon hold data that must stay:
+  /// glibc first maps a library whole and read-only, and then lays its segments over that (`_dl_map_segments` in
+  /// elf/dl-map-segments.h). It also maps its cache for the length of a `dlopen`.
   static func unwrittenRanges(_ maps: String) -> [Range<UInt>] {
     var ranges: [Range<UInt>] = []
-    var candidate: Range<UInt>?
+    var unwritten: [Mapping] = []
+    var current: Mapping?
     // Most lines are counters like `Rss:`. They are skipped by their first byte, because splitting text is slow.
     for line in maps.utf8.split(separator: UInt8(ascii: "\n")) {
-      if line.starts(with: "Anonymous:".utf8) {
-        if let candidate, fields(of: line).dropFirst().first == "0" { ranges.append(candidate) }
-        candidate = nil
+      if line.starts(with: "Anonymous:".utf8), let mapping = current.take() {
+        if mapping.rights == "rw-p" {
+          ranges += unwritten.filter { $0.precedes(mapping) }.map(\.range)
+          unwritten = []
+        } else if ["r-xp", "r--p"].contains(mapping.rights),
+          fields(of: line).dropFirst().first == "0"
+        {
+          unwritten.append(mapping)
+        }
       } else if let first = line.first, !(UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(first) {
-        candidate = mapping(fields(of: line))
+        current = Mapping(fields(of: line))
       }
     }
     return ranges
@@ -56,12 +67,24 @@ public enum CodePages {
     line.split(separator: UInt8(ascii: " "), maxSplits: 5).map(Substring.init)
   }
 
-  private static func mapping(_ fields: [Substring]) -> Range<UInt>? {
-    guard fields.count == 6, fields[1] == "r-xp" || fields[1] == "r--p",
-      fields[5].first(where: { $0 != " " }) == "/"
-    else { return nil }
-    let ends = fields[0].split(separator: "-").compactMap { UInt($0, radix: 16) }
-    guard ends.count == 2, ends[0] < ends[1] else { return nil }
-    return ends[0]..<ends[1]
+  /// A mapping of a file.
+  private struct Mapping {
+    var range: Range<UInt>
+    var rights: Substring
+    var path: Substring
+
+    init?(_ fields: [Substring]) {
+      guard fields.count == 6 else { return nil }
+      let (ends, path) = (
+        fields[0].split(separator: "-").compactMap { UInt($0, radix: 16) },
+        fields[5].drop { $0 == " " }
+      )
+      guard path.first == "/", ends.count == 2, ends[0] < ends[1] else { return nil }
+      (range, rights, self.path) = (ends[0]..<ends[1], fields[1], path)
+    }
+
+    func precedes(_ other: Mapping) -> Bool {
+      path == other.path && range.upperBound <= other.range.lowerBound
+    }
   }
 }
