@@ -80,7 +80,6 @@ def arguments():
     kind.add_argument("--settle", type=float, default=30, help="seconds before the idling counts")
     kind.add_argument("--idle", type=float, default=120, help="seconds of idling to measure")
     kind.add_argument("--changes", type=int, default=7, help="of each kind")
-    kind.add_argument("--step", type=int, default=0, help="sites that enter the slices with one apply; 0: all")
     kind.add_argument(
         "--hold", action="store_true", help="measure nothing: print the pids and keep the sites up until interrupted")
     kind = add("idle", idle.main, "what idle sites send, in one slice and in several (root)")

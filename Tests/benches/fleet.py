@@ -62,11 +62,8 @@ def measure(mesh: SiteMesh, options: argparse.Namespace, result: JSON) -> None:
     began = time.monotonic()
     mesh.start(options.sites)
     say(f"{options.sites} sites joined in {time.monotonic() - began:.0f} s")
-    step, seconds = options.step or options.sites, 0.0
-    for members in range(step, options.sites + step, step):
-        seconds += mesh.grow(options.slices, members)
-        say(f"all tunnels of {len(mesh.members)} sites are up after {seconds:.1f} s")
-    result["all_tunnels_seconds"] = seconds
+    result["all_tunnels_seconds"] = mesh.grow(options.slices)
+    say(f"all tunnels are up after {result['all_tunnels_seconds']:.1f} s")
     result["pairs_that_answered"] = mesh.check_requests()
     if options.hold:
         hold(mesh)
@@ -98,7 +95,7 @@ def main(options: argparse.Namespace) -> JSON:
     if problem := namespaces.supported():
         return {"failed": problem}
     result: JSON = {
-        "sites": options.sites, "slices": options.slices, "step": options.step, "idle_seconds": options.idle,
+        "sites": options.sites, "slices": options.slices, "idle_seconds": options.idle,
         "processors": os.cpu_count()}
     with SiteMesh() as mesh:
         try:

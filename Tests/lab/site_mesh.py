@@ -23,7 +23,6 @@ class SiteMesh(Internet):
     def __init__(self) -> None:
         super().__init__()
         self.sites: list[Site] = []
-        self.members: list[Site] = []
         self.slices = 0
 
     def start(self, count: int) -> None:
@@ -53,22 +52,21 @@ class SiteMesh(Internet):
         return json.dumps({
             "apiVersion": "starling.dev/v1alpha1", "kind": "Slice", "metadata": {"name": name},
             "spec": {"cidr": f"10.{11 + number}.0.0/16", "maxClusters": max(16, len(self.sites)),
-                     "members": [{"cluster": site.name, "namespaces": [namespace]} for site in self.members]} | spec})
+                     "members": [{"cluster": site.name, "namespaces": [namespace]} for site in self.sites]} | spec})
 
     def _apply(self, manifests: list[str], *flags: str) -> str:
         return str(self.sites[0].cli(
             "apply", "-f", "-", "--yes", "--request-timeout", "120s", *flags, stdin="\n---\n".join(manifests)))
 
-    def grow(self, slices: int, members: int | None = None, timeout: float = 600) -> float:
-        """Gives `slices` slices the first `members` sites, or all, with one `apply`. Returns the seconds until all
-        tunnels are up.
+    def grow(self, slices: int, timeout: float = 600) -> float:
+        """Gives `slices` slices all sites, with one `apply`. Returns the seconds until all tunnels are up.
 
         The first slice is `blue`, and has the exports."""
         began = time.monotonic()
-        self.slices, self.members = slices, self.sites[:members]
+        self.slices = slices
         self._apply([self._manifest(number, {}) for number in range(slices)])
         # One site at a time, so that the questions take little from the sites.
-        for site in self.members:
+        for site in self.sites:
             eventually(lambda site=site: not self.missing_tunnels(site), max(1, began + timeout - time.monotonic()),
                        f"all tunnels of {site.name}", 0.2)
         return time.monotonic() - began
@@ -81,7 +79,7 @@ class SiteMesh(Internet):
 
     def missing_tunnels(self, site: Site) -> int:
         established = sum(tunnel["state"] == "established" for tunnel in site.api("/v1/tunnels"))
-        return int((len(self.members) - 1) * self.slices - established)
+        return int((len(self.sites) - 1) * self.slices - established)
 
     def check_requests(self, pairs: int = 10) -> int:
         """Sends a request between some pairs, and returns their number. Raises `TimeoutError` if one fails."""
