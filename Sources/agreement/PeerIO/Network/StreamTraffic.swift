@@ -1,6 +1,7 @@
 internal import Base
 internal import NIOCore
 internal import NIOPosix
+internal import NIOSSL
 internal import Sockets
 
 // MARK: - Sending
@@ -249,7 +250,9 @@ extension StreamHub {
 
   func close(_ connection: StreamConnection, _ closure: StreamClosure) {
     if connection.closure == nil { connection.closure = closure }
-    if connection.isStranger {
+    // A BoringSSL server sends its session tickets with its first write, even if that is the alert that closes
+    // (`do_send_new_session_ticket` in ssl/tls13_server.cc). They have some kB, and nobody uses them.
+    if connection.isStranger || closure == .idle {
       connection.gate.closeSocket()
     } else {
       connection.channel.close(promise: nil)
@@ -257,6 +260,10 @@ extension StreamHub {
   }
 
   func failed(_ connection: StreamConnection, _ error: any Error) {
+    // An idle connection ends without an alert. Frames have lengths, so none is cut short unnoticed.
+    if connection.phase == .open, error as? NIOSSLError == .uncleanShutdown {
+      return close(connection, .remote)
+    }
     let closure: StreamClosure =
       connection.phase == .handshaking
       ? .refused(.handshakeFailed)
