@@ -12,7 +12,7 @@ internal import Wire
 extension PeerHost {
   public func registers(scope: Scope?, prefix: String) async throws -> APIRegisters {
     let engine = try joinedEngine()
-    return try await engine.read { peer in
+    let answer = try await engine.read { peer in
       let scopes = scope.map { [$0] } ?? peer.state.scopes
       return APIRegisters(
         clusterSet: peer.configuration.genesis.id,
@@ -20,6 +20,8 @@ extension PeerHost {
         registers: scopes.flatMap { peer.state.registers(prefix: prefix, scope: $0) }
           .map(APIRegister.init))
     }
+    if answer.registers.count > 256 { largeAnswers.continuation.yield() }
+    return answer
   }
 
   public func conflicts() async throws -> [APIConflict] {

@@ -35,6 +35,8 @@ public final class PeerHost: Service, Sendable {
   let fallbackTokens = Mutex<[JoinToken]>([])
   let lock = AsyncLock()
   let watchdog = Watchdog()
+  /// Yields after each answer that needed much memory.
+  public let largeAnswers = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
   let joinEvents = AsyncStream<(PeerEngine, JoinEvent)>.makeStream()
 
   struct Joined: Sendable {

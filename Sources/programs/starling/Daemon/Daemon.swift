@@ -61,6 +61,7 @@ struct Daemon {
       ])
     let releases = [
       Task { await CodePages.keepReleased() }, Task { await FreeMemory.keepReleased() },
+      Task { await FreeMemory.release(after: host.largeAnswers.stream) },
     ]
     defer { for release in releases { release.cancel() } }
     try await ServiceGroup(configuration: services).run()
