@@ -118,6 +118,7 @@ extension SliceView {
       var out = slice
       (out.services, out.problems, out.access, out.dns.ttl) = ([], [], access, dns.ttl)
       (out.qos, out.rotation, out.isolation, out.placement) = (qos, rotation, isolation, placement)
+      out.spreads = spreads
       for index in out.members.indices { out.members[index].gateways = [] }
       return out
     }

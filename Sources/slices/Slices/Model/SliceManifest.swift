@@ -14,6 +14,8 @@ public struct SliceManifest: Hashable, Sendable {
   public var exportRules: ExportRules
   public var traffic = SliceTraffic()
   public var access = SliceAccess()
+  /// Ascending by Deployment.
+  public var spreads: [Spread] = []
 
   public static let kind = "Slice"
 
@@ -68,6 +70,7 @@ public struct SliceManifest: Hashable, Sendable {
       spec.report(
         "access", "cannot be enforced with overlay none, whose packets Starling does not carry")
     }
+    spreads = Spread.readAll(&spec)
     spec.refuseUnknownFields()
     reader.ignore(["status"])
     reader.refuseUnknownFields()
@@ -144,6 +147,9 @@ public struct SliceManifest: Hashable, Sendable {
     put("exports", exportRules)
     put("traffic", traffic)
     put("access", access)
+    if !spreads.isEmpty {
+      spec.put("spread", .list(spreads.map { $0.value(withDefaults: withDefaults) }))
+    }
     return [
       "apiVersion": .string(Manifest.apiVersion), "kind": .string(Self.kind),
       "metadata": ["name": .string(name)], "spec": spec.value,

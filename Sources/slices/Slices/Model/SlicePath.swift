@@ -8,6 +8,8 @@ public enum SlicePath: Hashable, Sendable {
   case section(String, Section)
   case member(slice: String, cluster: String)
   case accessRule(slice: String, name: String)
+  case spread(slice: String, deployment: DeploymentName)
+  case replicas(slice: String, cluster: String, deployment: DeploymentName)
   /// The first gateway's register is the cluster's own name, as in releases that knew one only.
   case gateway(slice: String, cluster: String, replica: String = GatewayRecord.first)
   case export(slice: String, cluster: String, service: ServiceName)
@@ -41,6 +43,11 @@ public enum SlicePath: Hashable, Sendable {
       // One gateway, one register.
       guard parts[4] != GatewayRecord.first else { return nil }
       self = .gateway(slice: parts[1], cluster: parts[3], replica: parts[4])
+    case ("slice", 5) where parts[2] == "spread":
+      self = .spread(slice: parts[1], deployment: .init(namespace: parts[3], name: parts[4]))
+    case ("slice", 6) where parts[2] == "replicas":
+      self = .replicas(
+        slice: parts[1], cluster: parts[3], deployment: .init(namespace: parts[4], name: parts[5]))
     case ("slice", 6) where parts[2] == "export":
       self = .export(
         slice: parts[1], cluster: parts[3],
@@ -63,6 +70,9 @@ public enum SlicePath: Hashable, Sendable {
     case .slice(let slice): "slice/\(slice)"
     case .section(let slice, let section): "slice/\(slice)/\(section.rawValue)"
     case .accessRule(let slice, let name): "slice/\(slice)/access/\(name)"
+    case .spread(let slice, let deployment): "slice/\(slice)/spread/\(deployment)"
+    case .replicas(let slice, let cluster, let deployment):
+      "slice/\(slice)/replicas/\(cluster)/\(deployment)"
     case .member(let slice, let cluster): "slice/\(slice)/member/\(cluster)"
     case .gateway(let slice, let cluster, let replica):
       "slice/\(slice)/gateway/\(cluster)" + (replica == GatewayRecord.first ? "" : "/\(replica)")
@@ -87,7 +97,7 @@ public enum SlicePath: Hashable, Sendable {
     switch self {
     case .cluster, .clusterInfo, .clusterNamespaces, .clusterClaims: nil
     case .slice(let slice), .section(let slice, _), .member(let slice, _),
-      .accessRule(let slice, _),
+      .accessRule(let slice, _), .spread(let slice, _), .replicas(let slice, _, _),
       .gateway(let slice, _, _), .export(let slice, _, _), .exportShard(let slice, _, _, _):
       slice
     }

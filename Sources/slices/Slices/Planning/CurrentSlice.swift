@@ -83,5 +83,9 @@ extension SliceManifest {
     for path in source.paths(withPrefix: "slice/\(name)/access/", in: .clusterset) {
       access.rules.append(try AccessRule.read(source.value(path) ?? .null, path: path))
     }
+    for path in source.paths(withPrefix: "slice/\(name)/spread/", in: .clusterset) {
+      spreads.append(try Spread.read(source.value(path) ?? .null, path: path))
+    }
+    spreads.sort { $0.deployment < $1.deployment }
   }
 }

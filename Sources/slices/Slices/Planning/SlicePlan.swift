@@ -64,6 +64,7 @@ public struct SlicePlan: Hashable, Sendable {
     builder.put(manifest.exportRules, at: .section(name, .exports))
     builder.put(manifest.traffic, at: .section(name, .traffic))
     builder.putAccess(of: manifest)
+    builder.putSpreads(of: manifest)
     let named =
       manifest.traffic.policies.flatMap(\.clusters)
       + manifest.access.rules.compactMap(\.source.cluster)

@@ -31,7 +31,7 @@ public struct TrafficPolicy: Hashable, Sendable {
       "rest": .rest,
     ]
 
-    fileprivate init?(_ text: String) {
+    init?(_ text: String) {
       let name = String(text.dropFirst("cluster/".count))
       let isCluster = text.hasPrefix("cluster/") && NameRules.isLabel(name)
       guard let place = isCluster ? .cluster(name) : Self.words[text] else { return nil }
@@ -110,6 +110,14 @@ extension TrafficPolicy: SliceSection {
       "order", limit: 64, allowed: "local, zone, region, nearest, remote, rest or cluster/NAME"
     ) { Place($0) }
     if !places.isEmpty { order = places }
+    weights = Self.readWeights(&reader, hasOrder: !places.isEmpty)
+    minReadyPercent = reader.integer("minReadyPercent", in: 0...100) ?? Self.defaultPercent
+    minReadyEndpoints =
+      reader.integer("minReadyEndpoints", in: 0...LocalServices.endpointLimit) ?? 0
+  }
+
+  static func readWeights(_ reader: inout FieldReader, hasOrder: Bool) -> [String: Int] {
+    var weights: [String: Int] = [:]
     for (cluster, text) in reader.textMap("weights", limit: 256).sorted(by: <) {
       guard NameRules.isLabel(cluster), let weight = Int(text), (0...1000).contains(weight) else {
         reader.report(
@@ -119,12 +127,10 @@ extension TrafficPolicy: SliceSection {
       }
       weights[cluster] = weight
     }
-    if !places.isEmpty, !weights.isEmpty {
+    if hasOrder, !weights.isEmpty {
       reader.report("weights", "cannot be combined with order")
     }
-    minReadyPercent = reader.integer("minReadyPercent", in: 0...100) ?? Self.defaultPercent
-    minReadyEndpoints =
-      reader.integer("minReadyEndpoints", in: 0...LocalServices.endpointLimit) ?? 0
+    return weights
   }
 
   func write(_ writer: inout FieldWriter) {

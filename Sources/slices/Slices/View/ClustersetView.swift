@@ -81,14 +81,15 @@ public struct ClustersetView: Sendable {
     var clustersTouched = false
     for text in paths {
       switch SlicePath(text) {
-      case nil: continue
+      // The controller reads reports of replicas itself: no name or route depends on them.
+      case nil, .replicas: continue
       case .cluster, .clusterInfo, .clusterNamespaces: clustersTouched = true
       case .clusterClaims(let cluster):
         clustersTouched = clustersTouched || cluster == importer?.cluster
       case .export(let slice, _, _), .exportShard(let slice, _, _, _):
         exports[slice, default: []].insert(text)
       case .slice(let slice), .section(let slice, _), .member(let slice, _),
-        .accessRule(let slice, _):
+        .accessRule(let slice, _), .spread(let slice, _):
         touched.insert(slice)
       case .gateway(let slice, _, _): gateways.insert(slice)
       }

@@ -15,6 +15,7 @@ struct SliceDraft: Sendable {
   private var accessMode: Kept<SliceAccess>?
   private var accessRules: [String: Kept<AccessRule>] = [:]
   private(set) var access = SliceAccess()
+  private(set) var spreads: [DeploymentName: Kept<Spread>] = [:]
   var members: [String: Kept<SliceMember>] = [:]
   /// By cluster, then replica.
   var gateways: [String: [String: Kept<GatewayRecord>]] = [:]
@@ -51,6 +52,7 @@ struct SliceDraft: Sendable {
     exportRules = keepSection(path(.exports), source, previous?.exportRules)
     traffic = keepSection(path(.traffic), source, previous?.traffic)
     readAccess(source, previous)
+    readSpreads(source, previous)
     readMembers(source, previous)
     readGateways(source, previous)
     readExports(source, previous)
@@ -81,6 +83,15 @@ struct SliceDraft: Sendable {
     }
     // A mode that cannot be read opens nothing.
     access.mode = accessMode?.section.mode ?? (source.value(base) == nil ? .off : .enforce)
+  }
+
+  private mutating func readSpreads(_ source: some RegisterSource, _ previous: SliceDraft?) {
+    let paths = source.paths(withPrefix: "slice/\(name)/spread/", in: .clusterset)
+    for path in paths.prefix(2 * Spread.entryLimit) {
+      guard case .spread(_, let deployment) = SlicePath(path) else { continue }
+      spreads[deployment] = keepSection(path, source, previous?.spreads[deployment])
+      spreads[deployment]?.section.deployment = deployment
+    }
   }
 
   private mutating func readMembers(_ source: some RegisterSource, _ previous: SliceDraft?) {

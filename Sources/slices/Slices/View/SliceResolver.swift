@@ -29,6 +29,7 @@ struct SliceResolver {
     view.exportRules = draft.exportRules?.section ?? ExportRules()
     view.traffic = draft.traffic?.section ?? SliceTraffic()
     view.access = draft.access
+    view.spreads = draft.spreads.sorted { $0.key < $1.key }.map(\.value.section)
     if let profile = view.qos.profile.flatMap({ drafts[$0] }) {
       view.qos = profile.qos?.section ?? SliceQoS()
     }

@@ -13,6 +13,8 @@ public struct SliceView: Hashable, Sendable {
   public var exportRules = ExportRules()
   public var traffic = SliceTraffic()
   public var access = SliceAccess()
+  /// Ascending by Deployment.
+  public var spreads: [Spread] = []
   /// Members that publish more exports than `exportRules` allows.
   public var clustersOverExportLimit: Set<String> = []
   /// The slice members, ascending by cluster.

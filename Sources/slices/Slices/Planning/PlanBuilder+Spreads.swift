@@ -1,0 +1,51 @@
+internal import Base
+internal import Replication
+
+extension PlanBuilder {
+  /// Each entry has its own register, so that edits of different Deployments merge.
+  mutating func putSpreads(of manifest: SliceManifest) {
+    var stale = Set(source.paths(withPrefix: "slice/\(manifest.name)/spread/", in: .clusterset))
+    for spread in manifest.spreads {
+      let path = SlicePath.spread(slice: manifest.name, deployment: spread.deployment)
+      put(spread, at: path)
+      stale.remove(path.text)
+      notes += warnings(for: spread, in: manifest).map { "spread \(spread.deployment): \($0)" }
+    }
+    for path in stale.sorted().compactMap(SlicePath.init) { delete(path) }
+  }
+
+  /// Clusters report only after they have seen the entry, so a new entry has few warnings.
+  private func warnings(for spread: Spread, in manifest: SliceManifest) -> [String] {
+    let members = manifest.members.map(\.cluster).sorted().map { cluster in
+      let path = SlicePath.replicas(
+        slice: manifest.name, cluster: cluster, deployment: spread.deployment)
+      let value = source.value(path.text, in: .slice(manifest.name))
+      return SpreadShares.Member(cluster, value.flatMap { ReplicaReport($0) })
+    }
+    let shares = SpreadShares(spread, members: members)
+    var out = shares.placed.sorted().filter {
+      source.value(SlicePath.clusterInfo($0).text)?["version"] == "0.1.0"
+    }.map { "\($0) runs release 0.1.0, which cannot scale; all counts stay" }
+    out += Set(spread.clusters).subtracting(members.map(\.cluster)).sorted().map {
+      "it names \($0), which is not a member"
+    }
+    let namespace = spread.deployment.namespace
+    let homes = manifest.members.count {
+      shares.placed.contains($0.cluster)
+        && ($0.namespaces.contains(namespace) || $0.namespaces == [SliceMember.everyNamespace])
+    }
+    let most = homes * spread.perCluster.upperBound
+    if homes == 0 {
+      out.append("none of its clusters lists the namespace \(namespace)")
+    } else if most < spread.replicas {
+      out.append("counts stay: perCluster.max allows \(most) of \(spread.replicas) replicas")
+    } else if case .capsTooLow = shares.hold {
+      out.append(SpreadStatus(slice: manifest.name, shares, hold: shares.hold).message)
+    }
+    let least = shares.placed.count * spread.perCluster.lowerBound
+    if least > spread.replicas {
+      out.append("perCluster.min adds up to \(least), more than \(spread.replicas) replicas")
+    }
+    return out
+  }
+}

@@ -1,0 +1,63 @@
+public import Base
+
+/// The register `slice/<s>/replicas/<c>/<namespace>/<name>`: what one cluster says of a spread's Deployment.
+public struct ReplicaReport: Hashable, Sendable {
+  /// Whether the cluster scales the Deployment, or why it does not. The names are stable across releases.
+  public enum State: String, CaseIterable, Hashable, Sendable {
+    case scaling = "Scaling"
+    case notKubernetes = "NotKubernetes"
+    case notInSlice = "NamespaceNotInSlice"
+    case noRole = "RoleMissing"
+    case noDeployment = "DeploymentMissing"
+    case noConsent = "NoConsent"
+    case invalidCap = "InvalidCap"
+    case noAutoscalerConsent = "NoConsentOnHPA"
+    /// An HPA leaves a Deployment with 0 replicas alone.
+    case autoscalerOff = "HPADisabled"
+    /// Another client keeps setting the count back.
+    case contested = "Contested"
+  }
+
+  public var state: State
+  /// The most replicas that the cluster's owners allow.
+  public var cap = 0
+  /// The Deployment's present count.
+  public var replicas = 0
+  public var ready = 0
+  /// The Pods that fit, once others have found no room for `pendingAfter`.
+  public var ceiling: Int?
+  /// The share that the cluster has computed for itself. Others rely on no more of its Pods than this.
+  public var share = 0
+
+  public init(_ state: State) { self.state = state }
+
+  /// Reads a register; `nil` if it is not valid.
+  public init?(_ value: Value) {
+    guard let report = try? Self.read(value) else { return nil }
+    self = report
+  }
+
+  public var register: Value { value() }
+}
+
+extension ReplicaReport: SliceSection {
+  init(reading reader: inout FieldReader) {
+    // A later release may know more reasons not to scale.
+    self.init(reader.string("state").flatMap(State.init) ?? .noConsent)
+    let counts = 0...Spread.replicaLimit
+    cap = reader.integer("cap", in: counts) ?? 0
+    replicas = reader.integer("replicas", in: counts) ?? 0
+    ready = reader.integer("ready", in: counts) ?? 0
+    ceiling = reader.integer("ceiling", in: counts)
+    share = reader.integer("share", in: counts) ?? 0
+  }
+
+  func write(_ writer: inout FieldWriter) {
+    writer.put("state", .string(state.rawValue))
+    writer.put("cap", cap, default: 0)
+    writer.put("replicas", replicas, default: 0)
+    writer.put("ready", ready, default: 0)
+    if let ceiling { writer.put("ceiling", .integer(Int64(ceiling))) }
+    writer.put("share", share, default: 0)
+  }
+}

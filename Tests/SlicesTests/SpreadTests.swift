@@ -1,0 +1,170 @@
+import Base
+import Replication
+import Slices
+import Testing
+
+@Suite struct SpreadTests {
+  private static let web = DeploymentName(namespace: "shop", name: "web")
+
+  private func manifest(_ entries: Value...) throws -> SliceManifest {
+    let members: [Value] = ["a", "b", "c"].map { ["cluster": .string($0), "namespaces": ["shop"]] }
+    return try SliceManifest([
+      "apiVersion": "starling.dev/v1alpha1", "kind": "Slice", "metadata": ["name": "blue"],
+      "spec": ["cidr": "10.11.0.0/16", "members": .list(members), "spread": .list(entries)],
+    ])
+  }
+
+  private func registers() -> RegisterTable {
+    var table = RegisterTable()
+    table.apply(
+      ["a", "b", "c"].map { .init(path: "cluster/\($0)", value: ClusterAdmission().value) })
+    return table
+  }
+
+  private func member(
+    _ cluster: String, _ state: ReplicaReport.State = .scaling, cap: Int = 100, running: Int = 0,
+    share: Int? = nil, ceiling: Int? = nil, _ presence: SpreadShares.Member.Presence = .present
+  ) -> SpreadShares.Member {
+    var report = ReplicaReport(state)
+    (report.cap, report.replicas, report.ready) = (cap, running, running)
+    (report.share, report.ceiling) = (share ?? running, ceiling)
+    return .init(cluster, report, presence: presence)
+  }
+
+  private func shares(
+    _ total: Int, _ members: [SpreadShares.Member], _ edit: (inout Spread) -> Void = { _ in }
+  ) -> SpreadShares {
+    var spread = Spread(Self.web, replicas: total)
+    edit(&spread)
+    return SpreadShares(spread, members: members)
+  }
+
+  private func counts(_ shares: SpreadShares) -> [Int] { shares.members.map { shares[$0.cluster] } }
+
+  @Test func anEntryHasItsOwnRegisterAndReadsBack() throws {
+    let wanted = try manifest(
+      [
+        "deployment": "shop/web", "replicas": 30, "order": ["cluster/a", "rest"],
+        "perCluster": ["min": 1, "max": 30], "lostAfter": "20s", "whenAlone": "hold",
+      ], ["deployment": "shop/api", "replicas": 0, "weights": ["b": 2]])
+    var table = registers()
+    table.apply(try SlicePlan(applying: wanted, to: table).writes)
+    #expect(ClustersetView(table).slices["blue"]?.spreads == wanted.spreads)
+    let stored = try #require(try SliceManifest(named: "blue", in: table))
+    #expect(try SliceManifest(stored.document()).spreads == wanted.spreads)
+    #expect(try SlicePlan(applying: stored, to: table).isEmpty)
+    let plan = try SlicePlan(applying: manifest(), to: table)
+    #expect(
+      plan.writes == ["api", "web"].map { .init(path: "slice/blue/spread/shop/\($0)", value: nil) })
+  }
+
+  @Test(
+    arguments: [
+      (["deployment": "web", "replicas": 1], "spread[1].deployment"),
+      (["deployment": "shop/first", "replicas": 1], "already has an entry in spec.spread[0]"),
+      (["deployment": "shop/web"], "spread[1].replicas"),
+      (["deployment": "shop/web", "replicas": -1], "spread[1].replicas"),
+      (["deployment": "shop/web", "replicas": 1, "perCluster": ["min": 2, "max": 1]], "max"),
+      (["deployment": "shop/web", "replicas": 1, "order": ["local"]], "for each caller"),
+      (
+        ["deployment": "shop/web", "replicas": 1, "order": ["rest"], "weights": ["a": 1]],
+        "combined"
+      ),
+      (["deployment": "shop/web", "replicas": 1, "lostAfter": "1s"], "10s to 24h"),
+      (["deployment": "shop/web", "replicas": 1, "lostafter": "1m"], "lostAfter"),
+    ] as [(Value, String)])
+  func badEntriesAreRefused(entry: Value, text: String) {
+    let error = #expect(throws: ManifestError.self) {
+      try manifest(["deployment": "shop/first", "replicas": 1], entry)
+    }
+    #expect(error?.errors.contains { "\($0)".contains(text) } == true, "\(error as Any)")
+  }
+
+  @Test(
+    arguments: [
+      (["deployment": "bank/web", "replicas": 1], "lists the namespace bank"),
+      (["deployment": "shop/web", "replicas": 7, "perCluster": ["max": 2]], "allows 6 of 7"),
+      (["deployment": "shop/web", "replicas": 2, "perCluster": ["min": 1]], "adds up to 3"),
+      (["deployment": "shop/web", "replicas": 1, "order": ["cluster/d", "rest"]], "not a member"),
+    ] as [(Value, String)])
+  func thePlanWarnsOfEntriesThatDoNotFitTheMembers(entry: Value, text: String) throws {
+    let notes = try SlicePlan(applying: manifest(entry), to: registers()).notes
+    #expect(notes.filter { $0.hasPrefix("spread") }.map { $0.contains(text) } == [true])
+  }
+
+  @Test func thePlanNamesAnOldMemberAndLowCaps() throws {
+    var table = registers()
+    let old = ClusterInfo(certificateAuthority: [1], peers: [], version: "0.1.0")
+    table.apply([.init(path: "cluster/c/info", value: old.value)])
+    table.apply(
+      ["a", "b", "c"].map {
+        .init(
+          scope: .slice("blue"), path: "slice/blue/replicas/\($0)/shop/web",
+          value: member($0, cap: 2).report?.register)
+      })
+    let notes = try SlicePlan(
+      applying: manifest(["deployment": "shop/web", "replicas": 7]), to: table
+    ).notes
+    #expect(notes.contains { $0.contains("c runs release 0.1.0") })
+    #expect(notes.contains { $0.contains("the caps allow 6 of 7") })
+  }
+
+  @Test func minimumsComeFirstAndThenOrderOrWeights() {
+    let all = [member("a", cap: 6), member("b"), member("c")]
+    #expect(counts(shares(10, all)) == [4, 3, 3])
+    #expect(counts(shares(10, all) { $0.order = [.cluster("a"), .rest] }) == [6, 2, 2])
+    #expect(counts(shares(10, all) { $0.order = [.cluster("c"), .cluster("a")] }) == [0, 0, 10])
+    #expect(
+      counts(shares(10, all) { ($0.order, $0.perCluster) = ([.cluster("c"), .rest], 1...7) })
+        == [2, 1, 7])
+    #expect(counts(shares(8, all) { $0.weights = ["a": 1, "b": 3] }) == [2, 6, 0])
+    #expect(counts(shares(8, all) { $0.weights = ["a": 1000] }) == [6, 1, 1])
+  }
+
+  @Test(arguments: 1...40 as ClosedRange<UInt64>)
+  func oneMoreReplicaNeverMovesAnother(seed: UInt64) {
+    var rng = SeededGenerator(seed: seed)
+    let all = ["a", "b", "c", "d"].map { member($0, cap: Int.random(in: 1...30, using: &rng)) }
+    let weights = all.reduce(into: [:]) { $0[$1.cluster] = Int.random(in: 0...1000, using: &rng) }
+    let caps = all.map { $0.report?.cap ?? 0 }
+    var before = [1, 1, 1, 1]
+    for total in 4...caps.reduce(0, +) {
+      let next = counts(shares(total, all) { ($0.weights, $0.perCluster) = (weights, 1...99) })
+      #expect(next.reduce(0, +) == total)
+      #expect(next.indices.allSatisfy { (before[$0]...caps[$0]).contains(next[$0]) })
+      before = next
+    }
+  }
+
+  @Test func aFullClusterKeepsAskingWhileOthersTakeItsShare() {
+    let found = shares(9, [member("a", ceiling: 1), member("b"), member("c")])
+    #expect(counts(found) == [1, 4, 4] && found.asked(of: "a") == 3 && found.asked(of: "b") == 4)
+  }
+
+  @Test func replicasWithoutConsentCountAndLeaveTheMinimums() {
+    #expect(counts(shares(9, [member("a", .noConsent, running: 5), member("b")])) == [5, 4])
+    let liar = member("a", .noConsent, running: Spread.replicaLimit)
+    #expect(shares(9, [liar, member("b")]) { $0.perCluster = 2...9 }["b"] == 2)
+  }
+
+  @Test func onlyReadyPodsWithinAShareReplaceOthers() {
+    let surplus = [member("a", running: 9), member("b", running: 9), member("c", share: 3)]
+    #expect(shares(9, surplus).needed(of: "a") == 6)
+    #expect(shares(6, [member("a"), member("b", running: 3, share: 1)]).needed(of: "a") == 5)
+    #expect(shares(6, [member("a"), member("b", running: 3, .doubtful)]).needed(of: "a") == 6)
+  }
+
+  @Test func aSilentClusterKeepsWhatItHasAndALostOneNothing() {
+    #expect(counts(shares(9, [member("a"), member("b", running: 2, .silent)])) == [7, 2])
+    #expect(counts(shares(9, [member("a"), member("b", running: 2, .lost)])) == [9, 0])
+  }
+
+  @Test func badInputKeepsTheCountsUntilAClusterIsLost() {
+    #expect(shares(9, [member("a"), .init("b", nil)]).hold == .unreported(["b"]))
+    #expect(shares(9, [member("a"), .init("b", nil)]) { $0.order = [.cluster("a")] }.hold == nil)
+    #expect(shares(9, [member("a"), member("b", .notKubernetes)]).hold == nil)
+    #expect(shares(9, [member("a", cap: 4), member("b", cap: 4)]).hold == .capsTooLow(sum: 8))
+    let lost = shares(9, [member("a", cap: 4), member("b", cap: 4, running: 2, .lost)])
+    #expect(lost.hold == nil && SpreadStatus(slice: "blue", lost, hold: nil).reason == .noRoom)
+  }
+}
