@@ -68,6 +68,8 @@ public struct Controller: Sendable {
   public private(set) var hasState = false
   /// The reachability of clusters in each slice that this cluster takes part in, keyed by slice.
   public var reachability: [String: Reachability] { tracker.slices }
+  /// The spreads of this cluster's slices, as of the last plan.
+  public var spreadStatuses: [SpreadStatus] { spreads.statuses }
   /// The DNS names of gateways whose addresses the last pass needed. The caller resolves them beside the passes.
   public private(set) var gatewayHosts: Set<GatewayHost> = []
 
@@ -87,6 +89,7 @@ public struct Controller: Sendable {
   private var readiness = TunnelReadiness()
   private var records: ClusterRecords
   private var names = DNSReconciler()
+  private var spreads: SpreadTracker
 
   /// Creates a controller that has no state yet.
   ///
@@ -97,6 +100,7 @@ public struct Controller: Sendable {
     exports = ExportLedger(cluster: configuration.cluster, allocators: allocators)
     imports = FilteredImports(cluster: configuration.cluster)
     records = ClusterRecords(cluster: configuration.cluster)
+    spreads = SpreadTracker(cluster: configuration.cluster)
     view.importer = Importer(cluster: configuration.cluster)
   }
 
@@ -167,6 +171,7 @@ public struct Controller: Sendable {
     if !missed.isEmpty { gateway.doubted = missed.intersection(gateway.tunnels.map(\.cluster)) }
     let observation = Observation(
       view: view, change: change, gateway: resolved.applied(to: gateway), waiting: waiting)
+    spreads.follow(observation, paths: peer.registers.paths, in: registers)
     phase = .observing(peer, observation)
     effects.append(.observe(observation))
   }
@@ -191,6 +196,8 @@ public struct Controller: Sendable {
     tracker.update(observation, peer: peer, local, at: now)
     schedule.request(at: tracker.silence.nextDeadline)
     schedule.request(at: tracker.nextChange, now: now)
+    spreads.update(observation, peer: peer, local, reachability: reachability, now: now)
+    schedule.request(at: spreads.nextDeadline)
     imports.update(observation, now: now.instant)
     gatewayHosts = GatewayHost.all(in: observation.gateway, own: local.gateways, of: cluster)
     guard let services = local.services else {
@@ -223,7 +230,7 @@ public struct Controller: Sendable {
           allocators: exports.allocators, endpoints: exports.endpoints, changedServices: changed,
           withdrawnEndpoints: exports.withdrawnAddresses,
           withdrawnImports: imports.withdrawn, grownImports: imports.grown,
-          refusals: exports.refusals,
+          refusals: exports.refusals, spreads: spreads.statuses, scaleOrders: spreads.orders,
           keepsInherited: peer.standing != .confirmed)))
   }
 
@@ -313,6 +320,8 @@ public struct Controller: Sendable {
       writes += records.claimsWrites(view, registers, now: now.instant)
       schedule.request(at: records.nextDeadline)
     }
+    writes += spreads.writes(view, registers, now: now.instant)
+    schedule.request(at: spreads.nextDeadline)
     writes += pass.gatewayWrites + records.consentWrites(pass.local.consent, registers)
     guard !writes.isEmpty else { return }
     effects.append(

@@ -100,6 +100,8 @@ public struct ClusterPlan: Sendable {
   public var grownImports: Set<ServiceName>
   /// The reasons why services are not exported, or only in part.
   public var refusals: [ServiceName: [ServiceExportReconciler.Refusal]]
+  public var spreads: [SpreadStatus]
+  public var scaleOrders: [ScaleOrder]
   /// True while the state may be an old copy. The platform then keeps what it found at its start and the state lacks.
   public var keepsInherited: Bool
 
@@ -111,7 +113,8 @@ public struct ClusterPlan: Sendable {
     endpoints: [ServiceName: [ExportedEndpoint]] = [:],
     changedServices: Changes<ServiceName> = .all, withdrawnEndpoints: Set<IPAddress> = [],
     withdrawnImports: [String: [ServiceExport]] = [:], grownImports: Set<ServiceName> = [],
-    refusals: [ServiceName: [ServiceExportReconciler.Refusal]] = [:], keepsInherited: Bool = false
+    refusals: [ServiceName: [ServiceExportReconciler.Refusal]] = [:], spreads: [SpreadStatus] = [],
+    scaleOrders: [ScaleOrder] = [], keepsInherited: Bool = false
   ) {
     self.observation = observation
     self.members = members
@@ -123,6 +126,8 @@ public struct ClusterPlan: Sendable {
     self.withdrawnImports = withdrawnImports
     self.grownImports = grownImports
     self.refusals = refusals
+    self.spreads = spreads
+    self.scaleOrders = scaleOrders
     self.keepsInherited = keepsInherited
   }
 }

@@ -35,6 +35,8 @@ public struct LocalCluster: Sendable {
   public var routesSliceAddresses = true
   /// The clusters that another process had demoted when this one started. Pass them once.
   public var demoted: Set<String> = []
+  /// The Deployments that spreads name, keyed by slice. One that is left out is not known yet. `nil`: the platform has none.
+  public var deployments: [String: [DeploymentName: LocalDeployment]]?
   public var consent = Consent.unknown
   /// True if this peer is the one that writes the cluster's registers.
   public var isLeader = true

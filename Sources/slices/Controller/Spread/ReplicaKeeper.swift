@@ -1,0 +1,105 @@
+internal import Base
+internal import Slices
+
+/// Decides the count of one Deployment in this cluster: it grows at once, and shrinks late.
+struct ReplicaKeeper: Sendable {
+  /// After this many changes by other clients, the keeper leaves the count to them for `truce`.
+  static let strikes = 3
+  static let truce: Duration = .seconds(3600)
+
+  /// The time at which a result changes by itself.
+  private(set) var nextDeadline = Instant.distantFuture
+  /// The least count that was safe in the last pass.
+  private var floor = 0
+  /// The higher floors of the past, descending, each with the time at which it was left.
+  private var steps: [(count: Int, leftAt: Instant)] = []
+  private var previous: LocalDeployment?
+  /// The counts that were ordered, and may not have been observed yet.
+  private var ordered: Set<Int> = []
+  private var wanted: Int?
+  private var shortSince: Instant?
+  private var contest: (strikes: Int, last: Instant)?
+
+  /// Returns this cluster's report, without its share.
+  ///
+  /// - Parameter published: the report that other clusters have. A new process keeps its ceiling.
+  mutating func observe(
+    _ workload: LocalDeployment, _ spread: Spread, published: ReplicaReport?, isLeader: Bool,
+    now: Instant
+  ) -> ReplicaReport {
+    nextDeadline = .distantFuture
+    noticeOtherWriters(workload, isLeader: isLeader, now: now)
+    var report = ReplicaReport(workload.state)
+    func bounded(_ count: Int) -> Int { min(max(0, count), Spread.replicaLimit) }
+    (report.cap, report.replicas) = (bounded(workload.cap), bounded(workload.replicas))
+    report.ready = bounded(workload.ready)
+    if let contest, contest.strikes >= Self.strikes, workload.state == .scaling,
+      !hasPassed(contest.last + Self.truce, now: now)
+    {
+      report.state = .contested
+    }
+    // A count that the API server refuses is a lack of room too.
+    let isRefused = wanted.map { $0 > max(workload.count, workload.replicas) } ?? false
+    let room = workload.fitting ?? (isRefused ? workload.replicas : nil)
+    shortSince = room == nil ? nil : shortSince ?? now
+    if let room, let shortSince,
+      published?.ceiling != nil || hasPassed(shortSince + spread.pendingAfter.duration, now: now)
+    {
+      report.ceiling = bounded(room)
+    }
+    previous = workload
+    return report
+  }
+
+  /// Leaves the count as it is. The wait before it shrinks begins again.
+  mutating func hold() {
+    (floor, steps, wanted) = (previous?.count ?? 0, [], nil)
+  }
+
+  /// Returns the count to set; `nil` if it is right.
+  ///
+  /// - Parameters:
+  ///   - asked: the count to grow to.
+  ///   - needed: the count below which the total would be at risk.
+  ///   - patience: how long replicas have to be spare.
+  mutating func decide(asked: Int, needed: Int, patience: Duration, now: Instant) -> Int? {
+    guard let workload = previous else { return nil }
+    let asked = max(asked, workload.leastCount)
+    let safe = max(asked, min(needed, workload.count))
+    if safe < floor { steps.append((floor, now)) }
+    floor = safe
+    steps.removeAll { $0.count <= safe || $0.leftAt + patience <= now }
+    if let step = steps.first { nextDeadline = min(nextDeadline, step.leftAt + patience) }
+    let count = max(asked, min(workload.count, steps.first?.count ?? safe))
+    wanted = count
+    guard count != workload.count else { return nil }
+    if ordered.count > 16 { ordered = [] }
+    ordered.insert(count)
+    return count
+  }
+
+  private mutating func noticeOtherWriters(
+    _ workload: LocalDeployment, isLeader: Bool, now: Instant
+  ) {
+    // A follower cannot tell the leader's changes from those of other clients.
+    let isSame = previous?.state == workload.state && previous?.cap == workload.cap
+    if !isSame || !isLeader || contest.map({ $0.last + Self.truce * 2 <= now }) == true {
+      contest = nil
+    }
+    guard previous?.count != workload.count || previous?.state != workload.state else { return }
+    if ordered.remove(workload.count) != nil { return }
+    if isSame, isLeader, let wanted, wanted != workload.count {
+      contest = (min(Self.strikes, (contest?.strikes ?? 0) + 1), now)
+    }
+    (floor, steps, ordered) = (workload.count, [], [])
+  }
+
+  private mutating func hasPassed(_ deadline: Instant, now: Instant) -> Bool {
+    if now < deadline { nextDeadline = min(nextDeadline, deadline) }
+    return deadline <= now
+  }
+}
+
+extension TimeSpan {
+  var duration: Duration { .milliseconds(milliseconds) }
+}

@@ -1,0 +1,175 @@
+internal import Base
+internal import Replication
+internal import Slices
+
+/// Computes this cluster's part in every spread: its reports, and the counts to set.
+struct SpreadTracker: Sendable {
+  /// Other clusters cause changes of the share, so reports have a pace: they must not use up this cluster's quota.
+  static let reportInterval: Duration = .milliseconds(500)
+
+  private struct Key: Hashable {
+    var slice: String
+    var deployment: DeploymentName
+  }
+
+  private struct Entry: Sendable {
+    var keeper = ReplicaKeeper()
+    /// The published reports, keyed by cluster.
+    var reports: [String: ReplicaReport] = [:]
+    /// This cluster's present report; `nil` while the platform cannot tell.
+    var own: ReplicaReport?
+  }
+
+  let cluster: String
+  /// Ascending by slice and Deployment.
+  private(set) var statuses: [SpreadStatus] = []
+  private(set) var orders: [ScaleOrder] = []
+  private(set) var nextDeadline = Instant.distantFuture
+  private var entries: [Key: Entry] = [:]
+  private var absences: [String: AbsenceTracker] = [:]
+  private var nextReport = Instant.zero
+
+  init(cluster: String) { self.cluster = cluster }
+
+  /// Reads the entries and reports that changed.
+  mutating func follow(
+    _ observation: Observation, paths: Changes<String>, in source: some RegisterSource
+  ) {
+    func read(_ key: Key, of cluster: String) -> ReplicaReport? {
+      let path = SlicePath.replicas(slice: key.slice, cluster: cluster, deployment: key.deployment)
+      return source.value(path.text, in: .slice(key.slice)).flatMap { ReplicaReport($0) }
+    }
+    if observation.hasSliceChanges {
+      let before = exchange(&entries, with: [:])
+      for slice in observation.view.slices(of: cluster) {
+        for spread in slice.spreads {
+          let key = Key(slice: slice.name, deployment: spread.deployment)
+          var entry = before[key] ?? Entry()
+          entry.reports = slice.members.reduce(into: [:]) {
+            $0[$1.cluster] = read(key, of: $1.cluster)
+          }
+          entries[key] = entry
+        }
+      }
+    } else if !entries.isEmpty {
+      for path in paths.elements(or: []) {
+        guard case .replicas(let slice, let cluster, let name) = SlicePath(path) else { continue }
+        let key = Key(slice: slice, deployment: name)
+        entries[key]?.reports[cluster] = read(key, of: cluster)
+      }
+    }
+  }
+
+  mutating func update(
+    _ observation: Observation, peer: PeerSnapshot, _ local: LocalCluster,
+    reachability: [String: Reachability], now: Now
+  ) {
+    (statuses, orders, nextDeadline) = ([], [], .distantFuture)
+    let before = exchange(&absences, with: [:])
+    guard !entries.isEmpty else { return }
+    let view = observation.view
+    for slice in view.slices(of: cluster) where !slice.spreads.isEmpty {
+      let members = slice.members.filter { $0.isActive || $0.cluster == cluster }.map(\.cluster)
+      var absence = before[slice.name] ?? AbsenceTracker()
+      let tunnels = observation.gateway.tunnels.filter { $0.slice == slice.name }.map(\.cluster)
+      absence.update(
+        members.filter { $0 != cluster }, peer: peer,
+        reachable: reachability[slice.name]?.reachable ?? [], tunnels: Set(tunnels),
+        now: now.instant)
+      absences[slice.name] = absence
+      for spread in slice.spreads {
+        let key = Key(slice: slice.name, deployment: spread.deployment)
+        var entry = entries[key] ?? Entry()
+        entry.own = workload(of: spread, in: slice, local).map {
+          entry.keeper.observe(
+            $0, spread, published: entry.reports[cluster], isLeader: local.isLeader,
+            now: now.instant)
+        }
+        let rows = members.map { name in
+          let (presence, until) = absence.presence(
+            of: name, lostAfter: spread.lostAfter.duration, now: now.instant)
+          nextDeadline = min(nextDeadline, until)
+          return SpreadShares.Member(
+            name, name == cluster ? entry.own ?? entry.reports[name] : entry.reports[name],
+            presence: presence, isDrained: view.clusters[name]?.admission.isDrained == true)
+        }
+        let shares = SpreadShares(spread, members: rows)
+        let status = SpreadStatus(slice: slice.name, shares, hold: hold(shares, peer))
+        decide(&entry, status, view.clusters[cluster]?.admission, now: now)
+        statuses.append(status)
+        entries[key] = entry
+      }
+    }
+  }
+
+  private func workload(of spread: Spread, in slice: SliceView, _ local: LocalCluster)
+    -> LocalDeployment?
+  {
+    guard let workloads = local.deployments else { return LocalDeployment(.notKubernetes) }
+    return workloads[slice.name]?[spread.deployment]
+  }
+
+  private func hold(_ shares: SpreadShares, _ peer: PeerSnapshot) -> SpreadShares.Hold? {
+    guard peer.standing == .confirmed else { return .unconfirmed }
+    let others = shares.members.filter { $0.cluster != cluster }
+    let isAlone = !others.isEmpty && others.allSatisfy { $0.presence != .present }
+    // The others are not lost at the same instant, and the first loss must not scale a cluster that is to hold.
+    if shares.spread.whenAlone == .hold, isAlone, others.contains(where: { $0.presence == .lost }) {
+      return .alone
+    }
+    return shares.hold
+  }
+
+  private mutating func decide(
+    _ entry: inout Entry, _ status: SpreadStatus, _ admission: ClusterAdmission?, now: Now
+  ) {
+    guard let own = entry.own else { return entry.keeper.hold() }
+    defer { nextDeadline = min(nextDeadline, entry.keeper.nextDeadline) }
+    guard own.state == .scaling, status.hold == nil else {
+      entry.own?.share = own.replicas
+      return entry.keeper.hold()
+    }
+    let (shares, spread) = (status.shares, status.spread)
+    entry.own?.share = shares[cluster]
+    // Others rely on the published share until they learn of a lower one.
+    var needed = max(shares.needed(of: cluster), entry.reports[cluster]?.share ?? 0)
+    var patience = spread.shrinkAfter.duration
+    if let admission, admission.isDrained {
+      // A drain is no passing state, but its Pods serve until the last traffic has left.
+      patience = Spread.waits.lowerBound.duration
+      if admission.drainStep(at: now.wallMilliseconds) != nil { needed = .max }
+    }
+    let count = entry.keeper.decide(
+      asked: shares.asked(of: cluster), needed: needed, patience: patience, now: now.instant)
+    guard let count else { return }
+    orders.append(ScaleOrder(slice: status.slice, deployment: spread.deployment, count: count))
+  }
+
+  /// Returns the writes that make this cluster's reports current, if they are due.
+  mutating func writes(_ view: ClustersetView, _ source: some RegisterSource, now: Instant)
+    -> [RegisterWrite]
+  {
+    var writes: [RegisterWrite] = []
+    for slice in view.slices(of: cluster) {
+      let scope = Scope.slice(slice.name)
+      var stale = Set(
+        source.paths(withPrefix: "slice/\(slice.name)/replicas/\(cluster)/", in: scope))
+      for name in slice.spreads.map(\.deployment) {
+        let path = SlicePath.replicas(slice: slice.name, cluster: cluster, deployment: name).text
+        stale.remove(path)
+        guard let entry = entries[Key(slice: slice.name, deployment: name)], let own = entry.own,
+          own != entry.reports[cluster]
+        else { continue }
+        writes.append(RegisterWrite(scope: scope, path: path, value: own.register))
+      }
+      writes += stale.sorted().map { RegisterWrite(scope: scope, path: $0, value: nil) }
+    }
+    guard !writes.isEmpty else { return [] }
+    guard now >= nextReport else {
+      nextDeadline = min(nextDeadline, nextReport)
+      return []
+    }
+    nextReport = now + Self.reportInterval
+    return writes
+  }
+}

@@ -1,0 +1,143 @@
+import Base
+import Controller
+import Replication
+import Slices
+import Testing
+
+/// Six replicas of `shop/web`, two in each cluster.
+private struct SpreadWorld {
+  static let web = DeploymentName(namespace: "shop", name: "web")
+
+  var world: World
+  var own = LocalDeployment(.scaling)
+
+  init(_ edit: (inout Spread) -> Void = { _ in }) throws {
+    world = try World()
+    var manifest = try #require(try SliceManifest(named: "blue", in: world.registers))
+    manifest.spreads = [Spread(Self.web, replicas: 6)]
+    edit(&manifest.spreads[0])
+    world.apply(try SlicePlan(applying: manifest, to: world.registers).writes)
+    own.cap = 10
+    set(2)
+    for cluster in ["b", "c"] { report(cluster, ready: 2) }
+    run(for: 2)
+  }
+
+  var published: ReplicaReport? {
+    world.registers.value("slice/blue/replicas/a/shop/web", in: .slice("blue"))
+      .flatMap { ReplicaReport($0) }
+  }
+  var reason: SpreadStatus.Reason? { world.controller.spreadStatuses.first?.reason }
+
+  mutating func set(_ count: Int) { (own.count, own.replicas, own.ready) = (count, count, count) }
+
+  mutating func report(_ cluster: String, ready: Int, share: Int = 2) {
+    var report = ReplicaReport(.scaling)
+    (report.cap, report.replicas, report.ready, report.share) = (10, share, ready, share)
+    world.set("slice/blue/replicas/\(cluster)/shop/web", report.register, in: .slice("blue"))
+  }
+
+  /// Runs a pass each second, and returns the count in the end. Pods are ready at once.
+  @discardableResult
+  mutating func run(for seconds: Int) -> Int {
+    for _ in 0..<seconds {
+      world.local.deployments = ["blue": [Self.web: own]]
+      let pass = world.pass(after: .seconds(1))
+      world.apply(pass.writes)
+      if let order = pass.plan?.scaleOrders.first { set(order.count) }
+    }
+    return own.count
+  }
+}
+
+@Suite struct SpreadTrackerTests {
+  @Test func aClusterIsLostWhenGossipAndTunnelsAreSilent() throws {
+    var spread = try SpreadWorld()
+    spread.world.heard = ["a", "b"]
+    spread.world.local.tunnels = TunnelStates(answering: ["blue": ["b", "c"]])
+    #expect(spread.run(for: 70) == 2)
+    spread.world.local.tunnels = TunnelStates(answering: ["blue": ["b"]])
+    #expect(spread.run(for: 60) == 2)
+    #expect(spread.run(for: 1) == 3)
+  }
+
+  @Test func aLossNeedsNoOtherEventToBeNoticed() throws {
+    var spread = try SpreadWorld()
+    spread.world.heard = ["a", "b"]
+    spread.run(for: 1)
+    let start = spread.world.now.instant
+    while let pass = spread.world.nextPass(), pass.plan?.scaleOrders.isEmpty != false {}
+    #expect(spread.world.now.instant - start == .seconds(60))
+  }
+
+  @Test func replicasReturnAWhileAfterTheirReplacementsAreReady() throws {
+    var spread = try SpreadWorld { $0.shrinkAfter = .seconds(30) }
+    spread.world.heard = ["a", "b"]
+    #expect(spread.run(for: 62) == 3)
+    spread.world.heard = ["a", "b", "c"]
+    spread.report("c", ready: 0)
+    #expect(spread.run(for: 60) == 3)
+    spread.report("c", ready: 2)
+    #expect(spread.run(for: 30) == 3)
+    #expect(spread.run(for: 1) == 2)
+  }
+
+  @Test(arguments: [(Spread.WhenAlone.takeOver, 6), (.hold, 2)])
+  func aClusterThatIsAloneFollowsTheEntry(choice: Spread.WhenAlone, count: Int) throws {
+    var spread = try SpreadWorld { $0.whenAlone = choice }
+    spread.world.heard = ["a", "b"]
+    spread.run(for: 3)
+    spread.world.heard = ["a"]
+    #expect(spread.run(for: 62) == count)
+  }
+
+  @Test func aCeilingComesLateAndOutlastsARestart() throws {
+    var spread = try SpreadWorld()
+    (spread.own.fitting, spread.own.ready) = (1, 1)
+    spread.run(for: 90)
+    #expect(spread.published?.ceiling == nil)
+    #expect(spread.run(for: 1) == 2 && spread.published?.ceiling == 1)
+    spread.world.restart()
+    #expect(spread.run(for: 2) == 2 && spread.published?.ceiling == 1)
+    spread.own.fitting = nil
+    spread.run(for: 1)
+    #expect(spread.published?.ceiling == nil)
+  }
+
+  @Test func aDrainedClusterEmptiesWhenTheOthersAreReady() throws {
+    var spread = try SpreadWorld()
+    spread.world.set("cluster/a", ClusterAdmission(isDrained: true).value)
+    #expect(spread.run(for: 20) == 2)
+    for cluster in ["b", "c"] { spread.report(cluster, ready: 3, share: 3) }
+    #expect(spread.run(for: 12) == 0)
+  }
+
+  @Test func aClientThatKeepsSettingTheCountBackWins() throws {
+    var spread = try SpreadWorld()
+    for expected in [2, 2, 1] {
+      spread.set(1)
+      #expect(spread.run(for: 5) == expected)
+    }
+    #expect(spread.published?.state == .contested)
+    spread.own.cap += 1
+    #expect(spread.run(for: 2) == 2)
+  }
+
+  @Test func countsStayWithoutAConfirmedStateAReportOrAnEntry() throws {
+    var spread = try SpreadWorld()
+    spread.world.standing = .unconfirmed
+    spread.set(1)
+    #expect(spread.run(for: 2) == 1 && spread.reason == .unconfirmed)
+    spread.world.standing = .confirmed
+    spread.world.set("slice/blue/replicas/c/shop/web", nil, in: .slice("blue"))
+    #expect(spread.run(for: 2) == 1 && spread.reason == .noReport)
+    spread.world.set("slice/blue/spread/shop/web", nil)
+    #expect(spread.run(for: 2) == 1 && spread.published == nil)
+  }
+
+  @Test func aHostSaysThatItRunsNoDeployments() throws {
+    let writes = try SpreadWorld().world.pass(of: "b", LocalCluster(services: .init())).writes
+    let report = writes.first { $0.path == "slice/blue/replicas/b/shop/web" }?.value
+    #expect(report.flatMap { ReplicaReport($0) }?.state == .notKubernetes)
+  }
+}
