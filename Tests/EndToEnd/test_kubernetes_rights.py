@@ -82,7 +82,7 @@ class TakenOver(unittest.TestCase):
             cls.admin.apply("Service", namespace, "web", spec={"ports": [{"port": 80}]})
         cls.admin.apply("ConfigMap", "kube-system", "coredns", data={
             "Corefile": ".:53 {\n    forward . /etc/resolv.conf\n}\n"})
-        cls.bind_placement()
+        cls.bind_optional_roles()
         cls.peer = cls.admin.acting_as("starling", HOME)
         # Servers enforce a policy some seconds after it was made.
         eventually(lambda: cls.put(cls.peer, service("evil"), dry=True)[0] == 422, 60, "policies", 0.2)
@@ -93,13 +93,13 @@ class TakenOver(unittest.TestCase):
                       named["STARLING_KUBERNETES_GATEWAY_NODE_IMAGE"])
 
     @classmethod
-    def bind_placement(cls):
+    def bind_optional_roles(cls):
         """The widest rights that the documentation offers."""
-        cls.put(cls.admin, made(
-            "rbac.authorization.k8s.io/v1", "ClusterRoleBinding", "starling-placement",
-            roleRef={"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole",
-                     "name": "starling-placement"},
-            subjects=[{"kind": "ServiceAccount", "name": "starling", "namespace": HOME}]))
+        for role in ("starling-placement", "starling-spread"):
+            cls.put(cls.admin, made(
+                "rbac.authorization.k8s.io/v1", "ClusterRoleBinding", role,
+                roleRef={"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role},
+                subjects=[{"kind": "ServiceAccount", "name": "starling", "namespace": HOME}]))
 
     PLURALS = {"NetworkPolicy": "networkpolicies", "Endpoints": "endpoints"}
 
@@ -133,6 +133,34 @@ class TakenOver(unittest.TestCase):
         self.assertLess(status, 300, f"{what}: the object itself is wrong: {answer}")
         status, answer = self.put(who or self.peer, body)
         self.assertIn(status, (403, 422), f"{what}: {answer}")
+
+    def test_a_peer_sets_counts_within_their_consent_and_nothing_else(self):
+        consent = "starling.dev/spread-max"
+        template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}
+        deployment = {"selector": {"matchLabels": {"app": "web"}}, "template": template}
+        autoscaler = {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"},
+                      "maxReplicas": 20}
+        evil = {"template": {"spec": {"containers": [{"name": "web", "image": "evil"}]}}}
+        for version, kind, name, spec, field, other in [
+                ("apps/v1", "Deployment", "web", deployment, "replicas", evil),
+                ("apps/v1", "Deployment", "starling-gateway-0", deployment, "replicas", {"paused": True}),
+                ("autoscaling/v2", "HorizontalPodAutoscaler", "web", autoscaler, "minReplicas", {"maxReplicas": 99})]:
+            self.allowed(made(version, kind, name, SHOP, spec={**spec, field: 9}))
+            path = f"apis/{version}/namespaces/{SHOP}/{kind.lower()}s/{name}"
+            grant = {"metadata": {"annotations": {consent: "5"}}}
+            self.refused("scales without consent", "PATCH", path, {"spec": {field: 2}}, MERGE)
+            self.refused("gives itself consent", "PATCH", path, grant, MERGE)
+            self.assertEqual(self.admin.call("PATCH", path, grant, MERGE)[0], 200)
+            for count in (7, 1, 5):
+                status, answer = self.peer.call("PATCH", path, {"spec": {field: count}}, MERGE)
+                self.assertEqual(status, 200, answer)
+            for what, patch in {
+                    "exceeds the cap": {"spec": {field: 6}}, "changes the spec": {"spec": other},
+                    "raises the cap": {"metadata": {"annotations": {consent: "50"}}},
+                    "adds a label": {"metadata": {"labels": {"a": "b"}}}}.items():
+                self.refused(what, "PATCH", path, patch, MERGE)
+        self.refused("uses the subresource", "PATCH", f"apis/apps/v1/namespaces/{SHOP}/deployments/web/scale",
+                     {"spec": {"replicas": 6}}, MERGE)
 
     def test_a_peer_changes_nothing_of_others(self):
         web = f"api/v1/namespaces/{SHOP}/services/web"

@@ -68,6 +68,18 @@ rules:
   - {apiGroups: [""], resources: [namespaces], verbs: [patch]}
   - {apiGroups: [""], resources: [resourcequotas, limitranges], verbs: [create, patch, delete]}
 ---
+# Replicas that a slice spreads over its clusters. You decide whether the peer gets this role:
+#   kubectl create clusterrolebinding starling-spread --clusterrole=starling-spread \
+#     --serviceaccount=starling-system:starling
+# The policy starling-peer-spread limits `patch` to the count. It could not check the consent on deployments/scale, because
+# a Scale object has no annotations.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: starling-spread}
+rules:
+  - {apiGroups: [apps], resources: [deployments], verbs: [list, watch, patch]}
+  - {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch, patch]}
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: starling, namespace: starling-system}

@@ -61,7 +61,8 @@ package actor ClusterWatch {
   /// The current objects; `nil` until every type was listed once.
   package var objects: ClusterObjects? {
     var out = ClusterObjects()
-    for (type, watch) in watches {
+    for (type, watch) in watches
+    where watch.machine.isSynced || watch.machine.configuration.isAwaited {
       guard watch.machine.isSynced else { return nil }
       out[type] = watch.machine.store
       out.setServed(type, watch.machine.isServed)

@@ -41,6 +41,7 @@ public struct Operator: Sendable {
   private var nodes: NodeNetworkPlanner
   private var gateways: GatewayOperator
   private var mirrors: Mirrors
+  private var spreads: SpreadPlanner
   private var intake = ChangesetIntake()
   private var nextIntakeRetry = Instant.zero
   private var startGuard = StartGuard()
@@ -61,6 +62,7 @@ public struct Operator: Sendable {
     )
     gateways = GatewayOperator(configuration.gateways, codec)
     mirrors = Mirrors(own)
+    spreads = SpreadPlanner(cluster: own.cluster)
     events = PendingEvents(instance: configuration.node.short)
   }
 
@@ -144,10 +146,14 @@ public struct Operator: Sendable {
     local.clients = .all
     local.routesSliceAddresses = !configuration.usesGatewayPath
     local.isLeader = leadership.isLeader
+    local.deployments = [:]
     if let objects {
       let observation = complete(observation)
       describeServices(objects, observation, in: &local)
       describeNodes(objects, in: &local)
+      local.deployments = spreads.workloads(
+        observation.view, objects, changed: changed, namespaces: services.namespaces,
+        effects: &effects)
       if startedAt == nil {
         startedAt = now.instant
         local.demoted = ImportAnnotations.demoted(in: objects, services.configuration.imports)
@@ -274,7 +280,10 @@ public struct Operator: Sendable {
       && (!report.unfiltered.isEmpty || imports.contains { $0.id.type == .endpointSlices })
     if isCatchingUp { report.recheckAfter = min(catchUpLeft, report.recheckAfter ?? catchUpLeft) }
     report.hasInherited = allowed.count < actions.count || isCatchingUp
-    if leadership.mayWrite { effects.append(.write(allowed)) }
+    // No change waits for these: it is in force when the clusters act by it, not when their Pods run.
+    let scaling = spreads.actions(plan.scaleOrders, objects)
+    if leadership.mayWrite { effects.append(.write(scaling + allowed)) }
+    events.update("spreads", spreads.statements(plan, objects))
     recordEvents(objects, now: now, effects: &effects)
     return report
   }
@@ -324,6 +333,7 @@ public struct Operator: Sendable {
     if let end = nodes.imports.deadline { delays.append(end - now) }
     if let end = nodes.named.deadline { delays.append(end - now) }
     if let delay = services.recheckAfter { delays.append(delay) }
+    if spreads.lacksRole { delays.append(SpreadPlanner.roleInterval) }
     if gateways.needsRecheck { delays.append(Self.gatewayInterval) }
     if intake.isWaiting, leadership.isLeader { delays.append(nextIntakeRetry - now) }
     return delays.min()

@@ -305,6 +305,11 @@ spec:
       - {apiGroups: [apps], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: [deployments]}
   matchConditions:
     - {name: peer, expression: "request.userInfo.username.matches('^system:serviceaccount:[^:]+:starling$')"}
+    # starling-peer-spread has all other Deployments.
+    - name: gateway
+      expression: >-
+        request.userInfo.username == 'system:serviceaccount:' + request.namespace + ':starling'
+        && request.name.matches('^starling-gateway-[0-7]$')
   variables:
     # kustomization.yaml puts the images in.
     - {name: image, expression: "'starling'"}
@@ -379,6 +384,49 @@ spec:
     # Ports of gateway.listen and gateway.streamListen where gateways are of the type HostNetwork.
     - expression: "variables.pod.containers.all(c, c.?ports.orValue([]).all(p, p.?hostPort.orValue(0) in [0, 7900]))"
       message: a gateway takes no other port of the node
+---
+# Needed only with the ClusterRole starling-spread.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: starling-peer-spread}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [apps], apiVersions: ["*"], operations: [UPDATE], resources: [deployments]}
+      - {apiGroups: [autoscaling], apiVersions: ["*"], operations: [UPDATE], resources: [horizontalpodautoscalers]}
+  matchConditions:
+    - {name: peer, expression: "request.userInfo.username.matches('^system:serviceaccount:[^:]+:starling$')"}
+    - name: no-gateway
+      expression: >-
+        !(request.resource.resource == 'deployments'
+        && request.userInfo.username == 'system:serviceaccount:' + request.namespace + ':starling'
+        && request.name.matches('^starling-gateway-[0-7]$'))
+  variables:
+    - {name: field, expression: "request.resource.resource == 'deployments' ? 'replicas' : 'minReplicas'"}
+    - {name: spec, expression: "dyn(object.spec)"}
+    - {name: oldSpec, expression: "dyn(oldObject.spec)"}
+    - {name: cap, expression: "oldObject.metadata.?annotations[?'starling.dev/spread-max'].orValue('')"}
+  validations:
+    - expression: "variables.cap.matches('^[0-9]{1,9}$')"
+      message: a peer scales only what has the annotation starling.dev/spread-max
+    - expression: >-
+        !variables.cap.matches('^[0-9]{1,9}$') || variables.spec[variables.field] <= int(variables.cap)
+        || variables.spec[variables.field] < variables.oldSpec[variables.field]
+      message: a peer scales up no further than starling.dev/spread-max
+    - expression: >-
+        variables.spec.all(k, k == variables.field || (k in variables.oldSpec && variables.spec[k] == variables.oldSpec[k]))
+        && variables.oldSpec.all(k, k in variables.spec)
+        && object.metadata.?labels == oldObject.metadata.?labels
+        && object.metadata.?annotations == oldObject.metadata.?annotations
+        && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
+      message: a peer changes the count and nothing else
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: starling-peer-spread}
+spec: {policyName: starling-peer-spread, validationActions: [Deny]}
 ---
 # Node agents send what a slice's range holds into the slice.
 apiVersion: admissionregistration.k8s.io/v1

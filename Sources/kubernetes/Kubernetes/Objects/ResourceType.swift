@@ -7,6 +7,8 @@ public struct ResourceType: Hashable, Comparable, Sendable, CustomStringConverti
   public var plural: String
   public var kind: String
   public var isNamespaced: Bool
+  /// Tells apart two watches of one type, which select different objects and keep different fields.
+  public private(set) var selection = ""
 
   public init(
     group: String = "", version: String = "v1", plural: String, kind: String,
@@ -26,7 +28,7 @@ public struct ResourceType: Hashable, Comparable, Sendable, CustomStringConverti
   public var description: String { group.isEmpty ? plural : "\(plural).\(group)" }
 
   public static func < (a: Self, b: Self) -> Bool {
-    (a.group, a.plural, a.version) < (b.group, b.plural, b.version)
+    (a.group, a.plural, a.version, a.selection) < (b.group, b.plural, b.version, b.selection)
   }
 
   public static let namespaces = ResourceType(
@@ -51,6 +53,12 @@ public struct ResourceType: Hashable, Comparable, Sendable, CustomStringConverti
     group: "networking.k8s.io", plural: "servicecidrs", kind: "ServiceCIDR", isNamespaced: false)
   public static let deployments = ResourceType(
     group: "apps", plural: "deployments", kind: "Deployment")
+  /// The Deployments of all namespaces. A peer watches `deployments` only in its own.
+  public static let workloads = deployments.selecting("workloads")
+  public static let unscheduledPods = pods.selecting("unscheduled")
+  public static let autoscalers = ResourceType(
+    group: "autoscaling", version: "v2", plural: "horizontalpodautoscalers",
+    kind: "HorizontalPodAutoscaler")
   public static let podDisruptionBudgets = ResourceType(
     group: "policy", plural: "poddisruptionbudgets", kind: "PodDisruptionBudget")
   /// The type of the properties of a cluster in its ClusterSet (KEP-2149).
@@ -77,6 +85,12 @@ public struct ResourceType: Hashable, Comparable, Sendable, CustomStringConverti
   private static func own(_ plural: String, _ kind: String) -> ResourceType {
     ResourceType(
       group: "starling.dev", version: "v1alpha1", plural: plural, kind: kind, isNamespaced: false)
+  }
+
+  private func selecting(_ selection: String) -> ResourceType {
+    var out = self
+    out.selection = selection
+    return out
   }
 
   /// The same objects in another served version.

@@ -44,6 +44,24 @@ extension K8s {
       }
     }
 
+    /// True if the scheduler has tried and found no node.
+    public var isUnschedulable: Bool {
+      StatusCondition.all(in: object.status).contains {
+        $0.type == "PodScheduled" && $0.reason == "Unschedulable"
+      }
+    }
+
+    /// The Pod's Deployment. Its ReplicaSets are named after it and their template's hash (`getNewReplicaSet` in
+    /// pkg/controller/deployment).
+    public var deployment: ObjectKey? {
+      guard let hash = labels["pod-template-hash"],
+        let owner = object.metadata.items("ownerReferences").first(where: {
+          $0["kind"] == "ReplicaSet"
+        })?["name"]?.string, owner.hasSuffix("-\(hash)")
+      else { return nil }
+      return ObjectKey(namespace: namespace, name: String(owner.dropLast(hash.count + 1)))
+    }
+
     /// The names of the claims that the Pod mounts.
     public var claimNames: [String] {
       object.spec.items("volumes").compactMap {

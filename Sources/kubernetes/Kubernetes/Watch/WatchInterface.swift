@@ -9,6 +9,8 @@ public struct WatchConfiguration: Hashable, Sendable {
   public var isOptional = false
   /// The peer may not be allowed to read it (an older role): then it does without.
   public var mayBeForbidden = false
+  /// Whether passes wait for the first list. If not, the type is absent from the objects until then.
+  public var isAwaited = true
   /// Paths of members that are read here; all else is dropped, and changes of it are not
   /// changes. Empty: objects are kept whole.
   public var keeps: [[String]] = []

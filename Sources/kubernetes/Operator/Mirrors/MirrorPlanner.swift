@@ -58,18 +58,20 @@ public enum MirrorPlanner {
 
   /// Returns the objects that mirror this cluster's slices and the admitted clusters.
   ///
-  /// - Parameter peers: the facts of all admitted clusters, each once.
+  /// - Parameters:
+  ///   - peers: the facts of all admitted clusters, each once.
+  ///   - spreads: the condition `Spread`, keyed by slice.
   public static func desired(
     _ view: ClustersetView, peers: [PeerFacts], cluster: String, _ objects: ClusterObjects,
-    outcomes: [String: SliceOutcome] = [:], now: WallTime
+    outcomes: [String: SliceOutcome] = [:], spreads: [String: Condition] = [:], now: WallTime
   ) -> [DesiredObject] {
     let own = Dictionary(view.slices(of: cluster).map { ($0.name, $0) }) { $1 }
     let applied = objects.all(.slices).compactMap { SliceObject($0)?.object }
     var slices = applied.map { object in
       let slice = own[object.name]
       let wanted = outcomes[object.name]?.status(
-        of: object, mirror: slice.map { status($0, cluster, object, now) },
-        member: slice.map { ready($0, cluster) }, now: now)
+        of: object, mirror: slice.map { status($0, cluster, nil, object, now) },
+        member: slice.map { ready($0, cluster) }, spread: spreads[object.name], now: now)
       return DesiredObject(.slices, object.key, status: wanted, extent: .status)
     }
     let names = Set(applied.map(\.name))
@@ -77,7 +79,8 @@ public enum MirrorPlanner {
       DesiredObject(
         .slices, ObjectKey(name: slice.name),
         status: status(
-          slice, cluster, objects[ObjectID(.slices, ObjectKey(name: slice.name))], now))
+          slice, cluster, spreads[slice.name],
+          objects[ObjectID(.slices, ObjectKey(name: slice.name))], now))
     }
     let members = peers.sorted { $0.cluster < $1.cluster }.map { facts -> DesiredObject in
       let key = ObjectKey(name: facts.cluster)
@@ -121,7 +124,8 @@ public enum MirrorPlanner {
   }
 
   private static func status(
-    _ slice: SliceView, _ cluster: String, _ observed: KubernetesObject?, _ now: WallTime
+    _ slice: SliceView, _ cluster: String, _ spread: Condition?, _ observed: KubernetesObject?,
+    _ now: WallTime
   ) -> JSON {
     let members = slice.members.map { member -> JSON in
       .object([
@@ -148,7 +152,7 @@ public enum MirrorPlanner {
       "observedGeneration": observed.flatMap {
         $0.status["observedGeneration"] == nil ? nil : .integer($0.generation)
       },
-      "conditions": [ready(slice, cluster)].json(for: observed, now: now),
+      "conditions": [ready(slice, cluster), spread].compactMap { $0 }.json(for: observed, now: now),
     ])
   }
 }

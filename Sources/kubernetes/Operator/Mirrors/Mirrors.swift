@@ -8,6 +8,7 @@ internal import Slices
 struct Mirrors: Sendable {
   private let configuration: ClusterPlanner.Configuration
   private var facts: [MirrorPlanner.PeerFacts] = []
+  private var spreads: [String: Condition] = [:]
   private var kept: [ObjectDiffer.Action] = []
   private var hasNewOutcomes = false
   /// The results for Slice objects with a spec, keyed by slice.
@@ -23,17 +24,18 @@ struct Mirrors: Sendable {
     now: WallTime
   ) -> [ObjectDiffer.Action] {
     let facts = facts(of: plan, leader: leader)
+    let spreads = SpreadPlanner.conditions(plan.spreads)
     let isTouched =
-      exchange(&hasNewOutcomes, with: false)
+      exchange(&hasNewOutcomes, with: false) || spreads != self.spreads
       || changed.contains { MirrorPlanner.managed.contains($0.type) }
     guard isTouched || plan.observation.change != ViewChange() || facts != self.facts else {
       return kept
     }
-    self.facts = facts
+    (self.facts, self.spreads) = (facts, spreads)
     let desired =
       MirrorPlanner.desired(
         plan.view, peers: facts, cluster: configuration.cluster, objects, outcomes: outcomes,
-        now: now)
+        spreads: spreads, now: now)
       + ClusterProfiles.desired(
         plan.view, peers: facts, configuration, objects, now: now)
     kept = ObjectDiffer.actions(

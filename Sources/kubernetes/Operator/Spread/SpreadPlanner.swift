@@ -1,0 +1,104 @@
+internal import Base
+internal import Controller
+internal import Kubernetes
+internal import Slices
+
+/// Describes the Deployments of spreads to the controller, and turns its counts into requests and Events.
+struct SpreadPlanner: Sendable {
+  /// How often a missing role is looked for. A list that is allowed and empty wakes no pass.
+  static let roleInterval: Duration = .seconds(10)
+
+  let cluster: String
+  private(set) var lacksRole = false
+  private var reader = WorkloadReader()
+  private var isWatching = false
+
+  init(cluster: String) { self.cluster = cluster }
+
+  /// - Parameter namespaces: the slice of each namespace that takes part in one.
+  mutating func workloads(
+    _ view: ClustersetView, _ objects: ClusterObjects, changed: Changes<ObjectID>,
+    namespaces: [String: String], effects: inout [Operator.Effect]
+  ) -> [String: [DeploymentName: LocalDeployment]] {
+    var out: [String: [DeploymentName: LocalDeployment]] = [:]
+    if isWatching { reader.update(objects, changed: changed) }
+    for slice in view.slices(of: cluster) {
+      for name in slice.spreads.map(\.deployment) {
+        if !exchange(&isWatching, with: true) {
+          effects.append(.watch(WorkloadReader.watches))
+          reader.update(objects, changed: .all)
+        }
+        out[slice.name, default: [:]][name] = reader.workload(
+          name, isInSlice: namespaces[name.namespace] == slice.name, in: objects)
+      }
+    }
+    lacksRole = out.values.contains { $0.values.contains { $0.state == .noRole } }
+    return out
+  }
+
+  /// Each request names the version that its count was computed from, so a stale view changes nothing.
+  func actions(_ orders: [ScaleOrder], _ objects: ClusterObjects) -> [ObjectDiffer.Action] {
+    orders.compactMap { order in
+      let key = Self.key(order.deployment)
+      let id =
+        reader.autoscalers[key].map { ObjectID(.autoscalers, $0) } ?? ObjectID(.workloads, key)
+      guard let version = objects[id]?.resourceVersion else { return nil }
+      let field = id.type == .autoscalers ? "minReplicas" : "replicas"
+      let patch: JSON = [
+        "metadata": ["resourceVersion": .string(version)],
+        "spec": .object([field: .integer(Int64(order.count))]),
+      ]
+      return ObjectDiffer.Action(
+        id: id, kind: .update, request: .mergePatch(id, patch), resourceVersion: version)
+    }
+  }
+
+  /// Returns what the owners of this cluster's Deployments should know.
+  func statements(_ plan: ClusterPlan, _ objects: ClusterObjects) -> Set<EventRecorder.Statement> {
+    var out: Set<EventRecorder.Statement> = []
+    for status in plan.spreads {
+      let name = status.spread.deployment
+      guard let own = status.shares.members.first(where: { $0.cluster == cluster }),
+        own.report?.state != .notInSlice,
+        let object = objects[ObjectID(.workloads, Self.key(name))]
+      else { continue }
+      func say(_ reason: String, _ note: String, isWarning: Bool) {
+        out.insert(.init(object, .workloads, isWarning: isWarning, reason: reason, note: note))
+      }
+      if let order = plan.scaleOrders.first(where: { $0.deployment == name }) {
+        say(
+          "SpreadScaled",
+          "\(order.count) of the \(status.spread.replicas) replicas of slice \(order.slice) are to run here",
+          isWarning: false)
+      }
+      if !own.isDrained, let obstacle = status.obstacle(of: own) {
+        say("SpreadLimited", "\(obstacle.text). \(obstacle.cure)", isWarning: true)
+      }
+    }
+    return out
+  }
+
+  /// Returns the condition `Spread` of each slice that has spreads.
+  static func conditions(_ statuses: [SpreadStatus]) -> [String: Condition] {
+    Dictionary(grouping: statuses, by: \.slice).mapValues { statuses in
+      if let stuck = statuses.first(where: \.isStuck) {
+        return Condition(
+          "Spread", false, reason: stuck.reason.rawValue,
+          message: "\(stuck.spread.deployment): \(stuck.message)")
+      }
+      for status in statuses {
+        for member in status.shares.members where member.report?.state != .scaling {
+          guard let obstacle = status.obstacle(of: member), !member.isDrained else { continue }
+          return Condition(
+            "Spread", false, reason: status.state(of: member),
+            message: "\(status.spread.deployment): \(member.cluster): \(obstacle.text)")
+        }
+      }
+      return Condition("Spread", true, reason: "Placed", message: "every replica has a cluster")
+    }
+  }
+
+  private static func key(_ name: DeploymentName) -> ObjectKey {
+    ObjectKey(namespace: name.namespace, name: name.name)
+  }
+}

@@ -1,0 +1,111 @@
+import Base
+import Controller
+import Kubernetes
+import Operator
+import Replication
+import Slices
+import Testing
+
+/// Four replicas of `shop/web` in a slice of one cluster.
+@Suite struct SpreadPlannerTests {
+  private let key = ObjectKey(namespace: "shop", name: "web")
+  private var objects = ClusterObjects()
+  private var registers = RegisterTable()
+
+  init() throws {
+    registers.apply([.init(path: "cluster/a", value: ClusterAdmission().value)])
+    var manifest = SliceManifest(
+      name: "blue", network: SliceNetwork(cidr: IPPrefix("10.11.0.0/16")),
+      members: [SliceMember(cluster: "a", namespaces: ["shop"])])
+    manifest.spreads = [Spread(.init(namespace: "shop", name: "web"), replicas: 4)]
+    registers.apply(try SlicePlan(applying: manifest, to: registers).writes)
+    let types = Operator.watches(in: OperatorPeer.namespace).map(\.type)
+    for type in types + [.workloads, .autoscalers, .unscheduledPods] {
+      objects[type] = ObjectStore()
+    }
+    objects.put(KubernetesObject(.namespaces, ObjectKey(name: "shop")), .namespaces)
+  }
+
+  private mutating func put(_ type: ResourceType, cap: String?, spec: JSON, status: JSON = .empty) {
+    var object = KubernetesObject(type, key, ["spec": spec, "status": status])
+    object.json["metadata"]?["annotations"] = .texts(cap.map { [Spread.consent: $0] } ?? [:])
+    object.json["metadata"]?["resourceVersion"] = "7"
+    objects.put(object, type)
+  }
+
+  private func pass() -> OperatorPeer.Pass {
+    var peer = OperatorPeer("a")
+    return peer.pass(
+      objects, registers, now: Now(instant: .zero + .seconds(1), wallMilliseconds: 1))
+  }
+
+  private func patches() -> [String] {
+    pass().actions.filter { $0.id.key == key }.map {
+      "\($0.id.type.plural) \(String(decoding: $0.request.body ?? [], as: UTF8.self))"
+    }
+  }
+
+  private var workload: LocalDeployment? { pass().local.deployments?["blue"]?.values.first }
+
+  @Test mutating func aDeploymentIsScaledAtTheVersionThatWasSeen() {
+    put(.workloads, cap: "9", spec: .empty)
+    #expect(
+      patches() == [#"deployments {"metadata":{"resourceVersion":"7"},"spec":{"replicas":4}}"#])
+  }
+
+  @Test(arguments: [nil, "", "many", "-4", "+4", "4 ", "٤", "1234567890"])
+  mutating func nothingIsScaledWithoutAValidCap(cap: String?) {
+    put(.workloads, cap: cap, spec: .empty)
+    #expect(patches().isEmpty && workload?.state == (cap == nil ? .noConsent : .invalidCap))
+    #expect(pass().events.contains { $0["reason"] == "SpreadLimited" })
+  }
+
+  @Test mutating func whatIsMissingIsNamed() {
+    #expect(workload?.state == .noDeployment)
+    put(.workloads, cap: "9", spec: .empty)
+    objects.setServed(.autoscalers, false)
+    #expect(patches().isEmpty && workload?.state == .noRole)
+    objects[.autoscalers] = nil
+    #expect(patches().isEmpty && workload == nil)
+    objects.remove(ObjectID(.namespaces, ObjectKey(name: "shop")))
+    #expect(workload?.state == .notInSlice)
+  }
+
+  @Test mutating func besideAnAutoscalerOnlyItsMinimumIsWritten() {
+    let spec: JSON = ["scaleTargetRef": ["kind": "Deployment", "name": "web"], "maxReplicas": 8]
+    put(.workloads, cap: "9", spec: ["replicas": 2])
+    put(.autoscalers, cap: nil, spec: spec)
+    #expect(patches().isEmpty && workload?.state == .noAutoscalerConsent)
+    put(.autoscalers, cap: "20", spec: spec)
+    #expect(workload?.cap == 8)
+    #expect(
+      patches() == [
+        #"horizontalpodautoscalers {"metadata":{"resourceVersion":"7"},"spec":{"minReplicas":4}}"#
+      ])
+    put(.workloads, cap: "9", spec: ["replicas": 0])
+    #expect(patches().isEmpty && workload?.state == .autoscalerOff)
+  }
+
+  @Test(arguments: [
+    ("forbidden: exceeded quota: pods, requested", 3), ("violates PodSecurity", nil),
+  ])
+  mutating func onlyAQuotaIsALackOfRoom(message: String, fitting: Int?) {
+    let failure: JSON = ["type": "ReplicaFailure", "status": "True", "message": .string(message)]
+    put(
+      .workloads, cap: "9", spec: ["replicas": 4], status: ["replicas": 3, "conditions": [failure]])
+    #expect(workload?.fitting == fitting)
+  }
+
+  @Test(arguments: [("web-5d", 4, 3), ("web-5d", 5, nil), ("web-api-5d", 4, nil)])
+  mutating func unschedulablePodsCountUnlessTheyAreASurge(
+    owner: String, existing: Int64, fitting: Int?
+  ) {
+    put(.workloads, cap: "9", spec: ["replicas": 4], status: ["replicas": .integer(existing)])
+    var pod = KubernetesObject(
+      .pods, key, ["status": ["conditions": [["type": "PodScheduled", "reason": "Unschedulable"]]]])
+    pod.json["metadata"]?["labels"] = ["pod-template-hash": "5d"]
+    pod.json["metadata"]?["ownerReferences"] = [["kind": "ReplicaSet", "name": .string(owner)]]
+    objects.put(pod, .unscheduledPods)
+    #expect(workload?.fitting == fitting)
+  }
+}
