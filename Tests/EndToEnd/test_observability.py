@@ -34,6 +34,7 @@ FAULTS = {
     "StarlingDoctorWarning": ('starling_findings{code="StorageLow",severity="warning"}', "_", 1),
     "StarlingChangeNotInForce": ("starling_change_pending_seconds", 2, 90),
     "StarlingClockOffset": ('starling_cluster_clock_offset_seconds{cluster="b"}', 0.1, -30),
+    "StarlingSpreadShort": ("starling_spread_stuck", 0, 1),
     "StarlingEditConflict": ("starling_state_conflicts", 0, 1),
     "StarlingTrustAlarm": ("starling_state_alarms_total", "_", 1),
 }

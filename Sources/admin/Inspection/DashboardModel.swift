@@ -89,6 +89,8 @@ actor DashboardModel {
     set("status", try await client.get("/v1/status", as: APIStatus.self))
     set("conflicts", try await client.get("/v1/conflicts", as: [APIConflict].self))
     set("tunnels", try await client.get("/v1/tunnels", as: [APITunnel].self))
+    // A peer of an earlier release lacks the route.
+    set("spreads", (try? await client.get("/v1/spreads", as: [APISpread].self)) ?? [])
     let activities = try await client.get("/v1/activity", as: [Activity].self)
     let now = SystemClock.now
     meter.record(activities, at: Double(now.instant.nanoseconds) / 1e9)

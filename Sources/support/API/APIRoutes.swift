@@ -126,15 +126,20 @@ struct APIRoutes: Sendable {
       _ = try request.query()
       return try Response.json(try await service.tunnels())
     }
+    v1.get("spreads") { request, _ in
+      _ = try request.query()
+      return try Response.json(try await service.spreads())
+    }
     v1.get("explain") { request, _ in
-      let query = try request.query(allowing: "name", "slice", "tunnel")
+      let query = try request.query(allowing: "name", "slice", "tunnel", "spread")
       guard query.count == 1, let (kind, text) = query.first, !text.isEmpty else {
-        throw APIProblem.badRequest("Exactly one of name, slice and tunnel is required.")
+        throw APIProblem.badRequest("Exactly one of name, slice, tunnel and spread is required.")
       }
       let subject: APIExplainSubject =
         switch kind {
         case "name": .name(text)
         case "slice": .slice(text)
+        case "spread": .spread(text)
         default: .tunnel(text)
         }
       return try Response.json(try await service.explain(subject))

@@ -184,10 +184,12 @@ public struct APIExplainStep: Codable, Hashable, Sendable {
   }
 }
 
-/// The subject of `GET /v1/explain?name=|slice=|tunnel=`.
+/// The subject of `GET /v1/explain?name=|slice=|tunnel=|spread=`.
 public enum APIExplainSubject: Hashable, Sendable {
   case name(String)
   case slice(String)
   /// A cluster, or `slice/cluster`.
   case tunnel(String)
+  /// `namespace/name` of a Deployment.
+  case spread(String)
 }

@@ -21,6 +21,7 @@ public protocol PeerService: Sendable {
   func log(_ query: APILogQuery) async throws -> [APIChangeset]
   func services() async throws -> [APIService]
   func tunnels() async throws -> [APITunnel]
+  func spreads() async throws -> [APISpread]
   func explain(_ subject: APIExplainSubject) async throws -> APIExplanation
   /// Returns a type of the module `Diagnosis`, as the request's case says.
   func diagnose(_ request: APIDiagnosisRequest) async throws -> any Encodable & Sendable

@@ -87,6 +87,8 @@ final class FakePeer: PeerService {
   func services() async throws -> [APIService] { [] }
   func tunnels() async throws -> [APITunnel] { [] }
 
+  func spreads() async throws -> [APISpread] { [] }
+
   func explain(_ subject: APIExplainSubject) async throws -> APIExplanation {
     APIExplanation(subject: "\(subject)", verdict: .ok, summary: "", steps: [])
   }

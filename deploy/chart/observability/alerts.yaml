@@ -85,6 +85,13 @@ groups:
         annotations:
           summary: "A change is not in force at {{ $labels.instance }}."
           description: "Run `starling log` and `starling doctor`. See docs/doctor.md#slicenotserved"
+      - alert: StarlingSpreadShort
+        expr: max by (slice, namespace, deployment) (starling_spread_stuck == 1 or starling_spread_ready_replicas < starling_spread_replicas)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The spread of {{ $labels.namespace }}/{{ $labels.deployment }} does not meet its total."
+          description: "Run `starling explain spread/{{ $labels.namespace }}/{{ $labels.deployment }}`. See docs/spread.md#states"
       - alert: StarlingClockOffset
         expr: min by (cluster) (abs(starling_cluster_clock_offset_seconds)) > 1
         for: 5m

@@ -102,6 +102,8 @@ public struct DrainPlan: Hashable, Sendable {
   public var write: RegisterWrite?
   /// Names that lose their last endpoints, ascending.
   public var orphans: [String]
+  /// The spreads that move replicas out of the cluster, ascending.
+  public var spreads: [String] = []
   /// The end of the drain, in milliseconds since 1970; 0: at once.
   public var endMilliseconds: UInt64
 
@@ -125,7 +127,10 @@ public struct DrainPlan: Hashable, Sendable {
     fields["drainStart"] = isGradual ? .integer(Int64(clamping: start)) : nil
     fields["drainEnd"] = isGradual ? .integer(Int64(clamping: endMilliseconds)) : nil
     write = RegisterWrite(path: SlicePath.cluster(cluster).text, value: .map(fields: fields))
-    if isDrained { orphans = Self.orphans(cluster, ClustersetView(snapshot.table)) }
+    guard isDrained else { return }
+    let view = ClustersetView(snapshot.table)
+    orphans = Self.orphans(cluster, view)
+    spreads = view.slices(of: cluster).flatMap(\.spreads).map { "\($0.deployment)" }.sorted()
   }
 
   /// Services of which no other cluster in use has a ready endpoint.
@@ -155,6 +160,11 @@ public struct DrainPlan: Hashable, Sendable {
     }
     if orphans.count > Self.shownOrphans {
       out += "\(style(.warning, "! and \(orphans.count - Self.shownOrphans) more"))\n"
+    }
+    if !spreads.isEmpty {
+      let names = spreads.prefix(Self.shownOrphans).joined(separator: ", ")
+      out +=
+        "! replicas of \(names) start elsewhere now; choose --over longer than their start takes\n"
     }
     return out
   }

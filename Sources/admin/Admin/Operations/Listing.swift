@@ -6,7 +6,7 @@ internal import Slices
 /// `get` and `describe`: asks the peer, prints.
 public struct Listing: Sendable {
   public enum Kind: String, CaseIterable, Hashable, Sendable {
-    case slices, clusters, members, services, tunnels, grants, registers, conflicts
+    case slices, clusters, members, services, tunnels, spreads, grants, registers, conflicts
 
     /// `slice` and `slices` alike.
     public init?(loosely text: String) {
@@ -19,7 +19,7 @@ public struct Listing: Sendable {
   let session: AdminSession
   let client: PeerClient
   let format: OutputFormat
-  /// Of the services to show; `nil`: all.
+  /// Of the services and spreads to show; `nil`: all.
   let namespace: String?
 
   public init(
@@ -49,6 +49,9 @@ public struct Listing: Sendable {
     case .tunnels:
       let tunnels = try filter(try await tunnels(), name, kind) { "\($0.slice)/\($0.cluster)" }
       try show(tunnels, Tables.tunnels(tunnels)) { "tunnel/\($0.slice)/\($0.cluster)" }
+    case .spreads:
+      let spreads = try filter(try await spreads(), name, kind, by: \.deployment)
+      try show(spreads, Tables.spreads(spreads)) { "spread/\($0.deployment)" }
     case .grants:
       let answer = try await client.get("/v1/grants", as: APIGrants.self)
       let grants = try name.map { try GrantLookup.find($0, in: answer.grants) } ?? answer.grants
@@ -123,6 +126,12 @@ public struct Listing: Sendable {
     }
   }
 
+  private func spreads() async throws -> [APISpread] {
+    try await client.get("/v1/spreads", as: [APISpread].self).filter { spread in
+      namespace.map { spread.deployment.hasPrefix("\($0)/") } ?? true
+    }
+  }
+
   private func tunnels() async throws -> [APITunnel] {
     try await client.get("/v1/tunnels", as: [APITunnel].self)
   }
@@ -151,6 +160,9 @@ public struct Listing: Sendable {
       try session.print(found, format) {
         found.map { Reports.tunnel($0, style: style) }.joined(separator: "\n")
       }
+    case .spreads:
+      let found = try filter(try await spreads(), name, kind, by: \.deployment)
+      try show(found, Tables.shares(found)) { "spread/\($0.deployment)" }
     case .grants:
       let all = try await client.get("/v1/grants", as: APIGrants.self).grants
       for grant in try GrantLookup.find(name, in: all) {
@@ -167,7 +179,7 @@ public struct Listing: Sendable {
 
 /// The query that `explain` sends to the peer.
 public enum ExplainQuery {
-  /// `slice/blue`, `tunnel/us-1`, `tunnel/blue/us-1`, or a DNS name.
+  /// `slice/blue`, `tunnel/us-1`, `tunnel/blue/us-1`, `spread/shop/web`, or a DNS name.
   public static func target(_ subject: String) throws(AdminError) -> String {
     let parts = subject.split(separator: "/", omittingEmptySubsequences: false)
     guard !subject.isEmpty, parts.allSatisfy({ !$0.isEmpty }) else {
@@ -180,12 +192,15 @@ public enum ExplainQuery {
       return "/v1/explain?name=\(PeerAddress.percentEncoded(name))"
     case ("slice", 2): return "/v1/explain?slice=\(PeerAddress.percentEncoded(rest))"
     case ("name", 2): return "/v1/explain?name=\(PeerAddress.percentEncoded(rest))"
+    case ("spread", 3): return "/v1/explain?spread=\(PeerAddress.percentEncoded(rest))"
     case ("tunnel", 2), ("tunnel", 3):
       return "/v1/explain?tunnel=\(PeerAddress.percentEncoded(rest))"
     default:
       throw .usage(
         "\"\(subject)\" cannot be explained",
-        fix: "Use a DNS name, slice/NAME, tunnel/CLUSTER or tunnel/SLICE/CLUSTER.")
+        fix:
+          "Use a DNS name, slice/NAME, tunnel/CLUSTER, tunnel/SLICE/CLUSTER or spread/NAMESPACE/NAME."
+      )
     }
   }
 }

@@ -62,7 +62,7 @@ public struct ChangePlan: Hashable, Sendable {
     }
     return existing.flatMap(\.changes).contains { change in
       let section = change.path.split(separator: "/").dropFirst(2).first
-      if ["isolation", "exports", "access", "traffic"].contains(section) { return true }
+      if ["isolation", "exports", "access", "traffic", "spread"].contains(section) { return true }
       return change.kind != .created
         && change.fields.contains { field in
           ["cidr", "ipv6Cidr", "maxClusters", "overlay", "topology", "block"].contains(

@@ -27,7 +27,7 @@ public struct Explanation: Hashable, Sendable {
   /// The steps, in order. A step after a failed step may still pass.
   public private(set) var steps: [Step] = []
   /// The packets that came back, if the steps rest on any.
-  public private(set) var proof: String?
+  public internal(set) var proof: String?
 
   init(subject: String) { self.subject = subject }
 

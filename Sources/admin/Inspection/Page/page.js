@@ -1,7 +1,7 @@
 // Renders the parts of DashboardModel. All text can come from a hostile cluster, so it only ever becomes a text node.
 "use strict";
 
-const data = {revision: 0, activity: [], rates: [], history: [], conflicts: [], tunnels: []};
+const data = {revision: 0, activity: [], rates: [], history: [], conflicts: [], tunnels: [], spreads: []};
 const SHOWN_SERVICES = 100;
 const $ = id => document.getElementById(id);
 
@@ -168,6 +168,17 @@ function services() {
   return all.filter(service => service.health === 0).length;
 }
 
+function spreads() {
+  $("spread").hidden = !data.spreads.length;
+  table("spreads", ["Slice/namespace/name", "State", "Ready of its share in each cluster", "Detail"], data.spreads.map(one => [
+    `${one.slice}/${one.deployment}`, toned(one.state === "Ready" ? "alive" : "warning", one.state),
+    one.clusters.filter(place => place.state !== "NotKubernetes").map(place => toned(
+      place.state === "Scaling" ? "alive" : "warning",
+      `${place.name} ${place.ready ?? 0}/${place.share} ${place.state === "Scaling" ? "" : place.state}`)),
+    one.detail]), "");
+  return data.spreads.filter(one => one.state !== "Ready").length;
+}
+
 function certificates() {
   const all = data.tunnels.flatMap(tunnel => [
     [tunnel.localCertificateExpiresAt, tunnel.slice, data.status.cluster], [tunnel.remoteCertificateExpiresAt, tunnel.slice, tunnel.cluster]]);
@@ -189,7 +200,7 @@ function render() {
   show("summary", `Clusters: ${states.length}`, count("peers unreachable", states.filter(state => state === "unreachable").length),
     note("clusters that lost a peer", names.filter(lostPeers).length),
     count("tunnels down", deadTunnels()), note("clusters without a report", data.history.length ? names.filter(name => !isReporting(name)).length : 0),
-    count("services without a usable endpoint", services()), count("conflicts", data.conflicts.length),
+    count("services without a usable endpoint", services()), note("spreads not ready", spreads()), count("conflicts", data.conflicts.length),
     !data.doctor ? [] : isCheckOutdated() ? note("findings", "out of date") : count("findings", data.doctor.findings.length));
   findings();
   clusters();

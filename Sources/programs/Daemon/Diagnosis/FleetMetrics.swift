@@ -45,6 +45,7 @@ final class FleetMetrics: Sendable {
     registry.replace(
       "starling_import_endpoints", help: "Ready endpoints of a service in an exporting cluster.",
       labels: ["slice", "namespace", "service", "cluster"], rows)
+    SpreadMetrics.set(examiner.platform?.spreads ?? [], in: registry)
   }
 
   private func every(

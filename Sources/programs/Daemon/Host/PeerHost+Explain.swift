@@ -25,6 +25,8 @@ extension PeerHost {
       return APIExplanation(Explanation(slice: name, in: local))
     case .tunnel(let text):
       return APIExplanation(Explanation(tunnel: text, in: local))
+    case .spread(let text):
+      return APIExplanation(Explanation(spread: text, among: examiner.platform?.spreads ?? []))
     case .name(let name):
       local.findings = await examiner.platform?.findings(isThorough: false) ?? []
       let known = ResolvedService(name, in: local)

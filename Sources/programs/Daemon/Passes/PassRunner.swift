@@ -29,6 +29,7 @@ final class PassRunner: Sendable {
     var reachability: [String: Reachability]?
     var waiting: [GatewayReconciler.Waiting] = []
     var failures: [String: String] = [:]
+    var spreads: [SpreadStatus] = []
     var servesNames = false
     /// The number of passes that have begun.
     var passes: UInt64 = 0
@@ -162,6 +163,7 @@ final class PassRunner: Sendable {
   private func keepView(of controller: Controller) {
     state.withLock {
       ($0.status.view, $0.status.reachability) = (controller.view, controller.reachability)
+      $0.status.spreads = controller.spreadStatuses
     }
   }
 

@@ -48,6 +48,7 @@ extension Platform {
   var waiting: [GatewayReconciler.Waiting] { passes.status.waiting }
   /// The reasons why this cluster cannot serve slices, keyed by slice.
   var failedSlices: [String: String] { passes.status.failures }
+  var spreads: [SpreadStatus] { passes.status.spreads }
   var reachableClusters: [String: Set<String>]? { reachability?.mapValues(\.reachable) }
   var gatewayStatuses: [GatewayStatus] { [] }
   var lostGateways: [String] { [] }

@@ -19,7 +19,8 @@ struct Get: AsyncParsableCommand {
 
   @Option(
     name: .shortAndLong,
-    help: ArgumentHelp("With services: only those of this namespace.", valueName: "name"))
+    help: ArgumentHelp(
+      "With services and spreads: only those of this namespace.", valueName: "name"))
   var namespace: String?
 
   @Flag(

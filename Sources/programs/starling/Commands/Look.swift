@@ -79,7 +79,7 @@ struct Conflicts: AsyncParsableCommand {
 
 struct Explain: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Explain why a name, a slice or a tunnel works or fails.",
+    abstract: "Explain why a name, a slice, a tunnel or a spread works or fails.",
     discussion: """
       Checks each step from the signed change to the packet. For a failed step it prints what to do. \
       For a name it then asks the name server and connects: from --from, else from this host if it is \
@@ -90,10 +90,11 @@ struct Explain: AsyncParsableCommand {
         starling explain web.shop.svc.clusterset.local --from shop/client --context us
         starling explain slice/blue
         starling explain tunnel/blue/us-1
+        starling explain spread/shop/web
       """)
 
   @Argument(
-    help: "A DNS name, slice/NAME, tunnel/CLUSTER or tunnel/SLICE/CLUSTER.",
+    help: "A DNS name, slice/NAME, tunnel/CLUSTER, tunnel/SLICE/CLUSTER or spread/NAMESPACE/NAME.",
     completion: .serviceNames)
   var subject: String
 

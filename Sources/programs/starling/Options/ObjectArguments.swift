@@ -11,7 +11,8 @@ struct ObjectArguments: ParsableArguments {
 
   @Argument(
     help: ArgumentHelp(
-      "The name. A service is namespace/name, a tunnel is slice/cluster.", valueName: "name"),
+      "The name. A service or spread is namespace/name, a tunnel is slice/cluster.",
+      valueName: "name"),
     completion: .names(nil))
   var second: String?
 

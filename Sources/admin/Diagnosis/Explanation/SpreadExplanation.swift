@@ -1,0 +1,80 @@
+public import Slices
+
+extension Explanation {
+  /// Explains how the shares of a Deployment follow from its entry and the clusters' reports.
+  public init(spread name: String, among statuses: [SpreadStatus]) {
+    self.init(subject: "spread \(name)")
+    let found = statuses.filter { "\($0.spread.deployment)" == name }
+    if found.isEmpty {
+      add(
+        .failed, "a slice spreads it", "no slice of this cluster has an entry for it",
+        fix: "See `starling get spreads`, or ask a peer of a member.")
+    }
+    for status in found { explain(status) }
+  }
+
+  private mutating func explain(_ status: SpreadStatus) {
+    let (spread, shares) = (status.spread, status.shares)
+    let rule =
+      spread.weights.isEmpty
+      ? "in the order " + spread.order.map(\.description).joined(separator: ", ")
+      : "by the weights "
+        + spread.weights.sorted { $0.key < $1.key }.map { "\($0) \($1)" }.joined(separator: ", ")
+    let least = spread.perCluster.lowerBound
+    add(
+      .passed, "slice \(status.slice) spreads it",
+      "\(spread.replicas) replicas: " + (least > 0 ? "\(least) for each cluster, then " : "") + rule
+    )
+    for member in shares.members {
+      let obstacle = status.obstacle(of: member)
+      add(
+        obstacle == nil ? .passed : .warning, "cluster \(member.cluster)",
+        ([obstacle?.text] + Self.figures(of: member, status)).compactMap { $0 }
+          .joined(separator: "; "), fix: obstacle?.cure ?? "")
+    }
+    let terms = shares.members.filter { shares[$0.cluster] > 0 }.map { "\(shares[$0.cluster])" }
+    let sum = terms.count > 1 ? terms.joined(separator: " + ") + " = " : ""
+    let isMet = status.hold == nil && shares.total >= spread.replicas
+    check(
+      isMet, "the shares add up", isMet ? "\(sum)\(shares.total)" : status.message,
+      fix: "See the clusters above. Raise \(Spread.consent) or perCluster.max, or lower replicas.")
+    guard isMet else { return }
+    proof = "\(status.ready) of \(spread.replicas) replicas are ready"
+    add(
+      status.ready >= spread.replicas ? .passed : .warning, "the Pods are ready",
+      "\(status.ready) of \(spread.replicas)",
+      fix: "Pods that crash do not move. See: kubectl -n \(spread.deployment.namespace) get pods")
+  }
+
+  private static func figures(of member: SpreadShares.Member, _ status: SpreadStatus) -> [String?] {
+    let (shares, cluster) = (status.shares, member.cluster)
+    guard let report = member.report else {
+      return [shares.placed.contains(cluster) ? nil : "not selected"]
+    }
+    guard report.state != .notKubernetes else { return ["a host runs no Deployments"] }
+    let running = "\(report.ready) of \(report.replicas) ready"
+    guard report.state == .scaling else {
+      return [
+        report.replicas == 0 ? nil : running,
+        shares.fixed[cluster].flatMap { $0 > 0 ? "\($0) count towards the total" : nil },
+      ]
+    }
+    let (most, asked) = (status.spread.perCluster.upperBound, shares.asked(of: cluster))
+    var out: [String?] = [
+      shares.placed.contains(cluster) ? nil : "not selected",
+      "share \(shares[cluster]), cap \(report.cap)" + (most < report.cap ? ", max \(most)" : ""),
+      running,
+    ]
+    guard status.hold == nil, member.presence == .present else { return out }
+    if asked > shares[cluster] { out.append("it asks for \(asked) until there is room") }
+    if report.replicas > asked {
+      let needed = min(report.replicas, shares.needed(of: cluster))
+      out.append(
+        needed > asked
+          ? "it keeps \(needed) until the others' Pods are ready"
+          : "\(report.replicas - asked) are spare, and end after shrinkAfter unless an HPA wants them"
+      )
+    }
+    return out
+  }
+}
