@@ -21,6 +21,8 @@ LEDGER = "Sources/slices/Controller/ExportLedger.swift"
 RECORDS = "Sources/slices/Controller/ClusterRecords.swift"
 REACHABILITY = "Sources/slices/Controller/ReachabilityTracker.swift"
 OPERATOR = "Sources/kubernetes/Operator/Operator.swift"
+SHARES = "Sources/slices/Slices/Spread/SpreadShares.swift"
+KEEPER = "Sources/slices/Controller/Spread/ReplicaKeeper.swift"
 FAULTS = "Simulations/Simulator/Faults.swift"
 WORLD = "Simulations/Simulator/Transport.swift"
 
@@ -378,5 +380,41 @@ MUTANTS = [
         "controller: a restart ends a demotion", REACHABILITY,
         "inherited: local.demoted",
         "inherited: MUTANT ? [] : local.demoted",
+    ),
+    (
+        "spread: replicas end before their replacements are ready", SHARES,
+        "min(report.ready, report.share, self[member.cluster])",
+        "min(MUTANT ? .max : report.ready, report.share, self[member.cluster])",
+    ),
+    (
+        "spread: two clusters shrink for each other's surplus", SHARES,
+        "      return sum + min(",
+        "      if MUTANT { return sum + report.ready }\n      return sum + min(",
+    ),
+    (
+        "spread: a cap is ignored", SHARES,
+        "report.cap, room, reach)",
+        "MUTANT ? .max : report.cap, room, reach)",
+    ),
+    (
+        "spread: Pending Pods do not stay", SHARES,
+        "    var roomy = members\n",
+        "    if MUTANT { return self[cluster] }\n    var roomy = members\n",
+    ),
+    (
+        "spread: a member's claim takes the others below their minimum", SHARES,
+        "    dealt = limits.mapValues { min($0, spread.perCluster.lowerBound) }",
+        "    let isMet = MUTANT && total >= spread.replicas\n"
+        "    dealt = limits.mapValues { isMet ? 0 : min($0, spread.perCluster.lowerBound) }",
+    ),
+    (
+        "spread: a lost cluster keeps its share", SHARES,
+        "isDrained || presence == .lost",
+        "isDrained || (!MUTANT && presence == .lost)",
+    ),
+    (
+        "spread: spare replicas end at once", KEEPER,
+        "if safe < floor {",
+        "if !MUTANT, safe < floor {",
     ),
 ]

@@ -18,18 +18,22 @@ struct Swarm: ParsableCommand {
   @Flag(help: "Stops at the first seed that fails.") var untilFailure = false
   @Flag(help: "Runs only the clusters with traffic, which one seed of four has.")
   var traffic = false
+  @Flag(help: "Runs only the clusters with a spread, for every seed.") var spread = false
   @Flag(help: "Prints one JSON object.") var json = false
 
   func run() throws {
     let clock = ContinuousClock()
     let (began, core) = (clock.now, CoreClock.seconds)
     let progress = Mutex(Progress(next: from, end: from + seeds, untilFailure: untilFailure))
-    let (showsFailures, isTrafficOnly) = (!json, traffic)
+    let (showsFailures, isTrafficOnly, isSpreadOnly) = (!json, traffic, spread)
     // As many at once as there are cores.
     DispatchQueue.concurrentPerform(iterations: Int(clamping: seeds)) { _ in
       if let minutes, CoreClock.seconds - core > minutes * 60 { return }
       guard let seed = progress.withLock({ $0.take() }) else { return }
-      let outcome = isTrafficOnly ? TrafficRehearsal.outcome(of: seed) : Rehearsal.outcome(of: seed)
+      let outcome =
+        isSpreadOnly
+        ? SpreadRehearsal(SpreadPlan(seed: seed)).run()
+        : isTrafficOnly ? TrafficRehearsal.outcome(of: seed) : Rehearsal.outcome(of: seed)
       progress.withLock { $0.add(outcome, of: seed, showsFailures: showsFailures) }
     }
     let seconds = Double((clock.now - began).components.seconds)
@@ -104,10 +108,16 @@ struct Replay: ParsableCommand {
   static let configuration = CommandConfiguration(abstract: "Runs one swarm seed and tells all.")
 
   @Argument var seed: UInt64
+  @Flag(help: "Runs only the clusters with a spread, as `swarm --spread` does.") var spread = false
 
   func run() throws {
+    if spread {
+      if !explain(SpreadPlan(seed: seed)).violations.isEmpty { throw ExitCode.failure }
+      return
+    }
     let plan = Plan(seed: seed)
     show(plan)
+    if SpreadPlan.isRun(for: seed) { explain(SpreadPlan(seed: seed)) }
     if TrafficPlan.isRun(for: seed) { explain(TrafficPlan(seed: seed)) }
     let outcome = Rehearsal.outcome(of: seed)
     for violation in outcome.violations { print("violation \(violation)") }
@@ -173,5 +183,15 @@ private func explain(_ plan: TrafficPlan) -> Rehearsal.Outcome {
   guard !outcome.violations.isEmpty else { return outcome }
   print("events before the violation:")
   for event in rehearsal.recentEvents { print("  \(event)") }
+  return outcome
+}
+
+/// Prints a plan, every change of a count, and the violations.
+@discardableResult
+private func explain(_ plan: SpreadPlan) -> Rehearsal.Outcome {
+  print("spread of seed \(plan.seed): \(plan.summary)")
+  let rehearsal = SpreadRehearsal(plan, keepsEvents: true)
+  let outcome = rehearsal.run()
+  for line in rehearsal.events + outcome.violations { print("  \(line)") }
   return outcome
 }

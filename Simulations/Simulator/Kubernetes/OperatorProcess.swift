@@ -61,8 +61,10 @@ final class OperatorProcess: SimulatedPlatform {
   func prepare() -> [Controller.Input] {
     passVerdicts()
     var objects: ClusterObjects?
-    if watches.values.allSatisfy(\.machine.isSynced) {
-      objects = watches.reduce(into: ClusterObjects()) { $0[$1.key] = $1.value.machine.store }
+    if watches.values.allSatisfy({ $0.machine.isSynced || !$0.machine.configuration.isAwaited }) {
+      objects = watches.filter(\.value.machine.isSynced).reduce(into: ClusterObjects()) {
+        $0[$1.key] = $1.value.machine.store
+      }
     }
     return handle(.objects(objects, changed: changed.drain()))
       + handle(.leadership(lease.leadership))

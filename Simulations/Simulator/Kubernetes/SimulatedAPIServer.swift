@@ -69,7 +69,10 @@ final class SimulatedAPIServer {
       return .success(SimulatedCollection.status(404, "NotFound"))
     }
     let uid = body.at("preconditions", "uid") ?? body.at("metadata", "uid")
-    guard uid == nil || uid?.string == self[id]?.uid else {
+    let version = body.at("metadata", "resourceVersion")
+    guard uid == nil || uid?.string == self[id]?.uid,
+      version == nil || version?.string == self[id]?.resourceVersion
+    else {
       return .success(SimulatedCollection.status(409, "Conflict"))
     }
     if request.method == .delete {

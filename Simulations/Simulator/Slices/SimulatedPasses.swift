@@ -30,6 +30,8 @@ final class SimulatedPasses {
   private(set) var names: NamingTable?
   /// Called for each effect before it is carried out, so that invariants can examine it.
   var inspect: (Controller.Effect) -> Void = { _ in }
+  /// Replaces registers before they are published, for a member that lies.
+  var forge: (LocalRegister) -> LocalRegister = { $0 }
   private unowned let platform: any SimulatedPlatform
   /// The registers that changed since the last snapshot.
   private var registers = Changes<RegisterName>.nothing
@@ -95,7 +97,7 @@ final class SimulatedPasses {
     case .persist(let allocators):
       if !process.machine.disk.isFull { process.machine.disk.allocators = allocators }
     case .serveNames(let table): names = table
-    case .publish(let registers): process.informPeer(.publish(registers))
+    case .publish(let registers): process.informPeer(.publish(registers.map(forge)))
     case .reportFailure(let slice, let reason):
       process.informPeer(.reconciled(slice: slice, complaint: reason))
     case .reportInForce(let version, let slices):

@@ -61,14 +61,17 @@ public final class Rehearsal {
     } else if seed % 4 == 2 {
       var relays = RelayRehearsal(seed: seed)
       outcome.violations += relays.run()
-    } else if TrafficPlan.isRun(for: seed) {
-      let traffic = TrafficRehearsal(TrafficPlan(seed: seed)).run()
+    } else {
+      let clusters =
+        TrafficPlan.isRun(for: seed)
+        ? TrafficRehearsal(TrafficPlan(seed: seed)).run()
+        : SpreadRehearsal(SpreadPlan(seed: seed)).run()
       var trace = TraceHash()
-      for part in [outcome, traffic] { trace.add(UInt64(part.traceHash, radix: 16) ?? 0) }
+      for part in [outcome, clusters] { trace.add(UInt64(part.traceHash, radix: 16) ?? 0) }
       outcome.traceHash = trace.text
-      outcome.violations += traffic.violations
-      outcome.simulatedSeconds += traffic.simulatedSeconds
-      outcome.events += traffic.events
+      outcome.violations += clusters.violations
+      outcome.simulatedSeconds += clusters.simulatedSeconds
+      outcome.events += clusters.events
     }
     return outcome
   }

@@ -1,0 +1,99 @@
+internal import Base
+internal import Controller
+internal import Operator
+internal import Slices
+
+/// Checks the invariants 22 to 25 against the clusters' real Pods. It does not use the arithmetic under test.
+final class SpreadInvariants {
+  private(set) var violations: [String] = []
+  private unowned let rehearsal: SpreadRehearsal
+  private var lastScale = Instant.zero
+  /// When each cluster last grew.
+  private var grownAt: [Int: Instant] = [:]
+
+  /// Longer than any wait of a spread, a Pod's start and a backoff together.
+  private static let quietTime: Duration = .seconds(45)
+  private static let settlingLimit: Duration = .seconds(240)
+
+  init(_ rehearsal: SpreadRehearsal) { self.rehearsal = rehearsal }
+
+  private var now: Instant { rehearsal.simulation.now }
+  private var deployments: [SimulatedDeployment] { rehearsal.clusters.map(\.deployment) }
+
+  private func violate(_ sentence: String) {
+    violations.append("at \(Int((now - .zero).milliseconds)) ms: \(sentence)")
+  }
+
+  /// Returns the state on which a cluster acts.
+  private func view(of index: Int) -> (spread: Spread, drained: Set<String>)? {
+    let peers = rehearsal.clusters[index].site.peers.compactMap { rehearsal.processes[$0] }
+    let view = (peers.first(where: \.lease.leadership.isLeader) ?? peers.first)?.passes.controller
+      .view
+    return view?.slices[SpreadPlan.slice]?.spreads.first.map { ($0, view?.drained ?? []) }
+  }
+
+  private func isUsed(_ index: Int, _ spread: Spread, drained: Set<String>) -> Bool {
+    let name = SpreadPlan.name(index)
+    return !drained.contains(name)
+      && (spread.order.contains(.rest) || spread.order.contains(.cluster(name)))
+  }
+
+  /// Checks one change of a count by a peer.
+  func scaled(_ index: Int, from old: Int) {
+    let (deployment, name) = (deployments[index], SpreadPlan.name(index))
+    let count = deployment.count
+    rehearsal.note("\(name): \(old) to \(count); ready \(deployments.map(\.ready))")
+    lastScale = now
+    guard let cap = deployment.wanted.cap, let (spread, drained) = view(of: index) else {
+      return violate("24: \(name) scales without consent or entry")
+    }
+    guard count < old else {
+      grownAt[index] = now
+      if count > cap { violate("24: \(name) grows to \(count), above its cap of \(cap)") }
+      return
+    }
+    if isUsed(index, spread, drained: drained), count < min(cap, spread.perCluster.lowerBound) {
+      violate("24: \(name) shrinks to \(count), below its minimum")
+    }
+    if let time = grownAt[index], now - time < .seconds(9) {
+      violate("25: \(name) shrinks \(now - time) after it grew")
+    }
+    let total = deployments.reduce(0) { $0 + min($1.ready, $1.count) }
+    if count < deployment.ready, total < spread.replicas, now >= rehearsal.untruthfulUntil {
+      violate("23: \(name) takes the ready total to \(total) of \(spread.replicas)")
+    }
+  }
+
+  /// Runs until no count has changed for a while, and compares the result with the room that there is.
+  func checkSettling(without lost: Int?) {
+    let start = now
+    while violations.isEmpty, now - max(start, lastScale) < Self.quietTime {
+      rehearsal.simulation.run(for: .seconds(1))
+      if now - start > Self.settlingLimit { violate("25: the counts do not settle") }
+    }
+    let living = deployments.indices.filter { $0 != lost }
+    guard violations.isEmpty, let (spread, drained) = view(of: living[0]) else { return }
+    let used = living.filter { isUsed($0, spread, drained: drained) }.map { deployments[$0] }
+    func allowed(_ deployment: SimulatedDeployment) -> Int {
+      deployment.wanted.cap.map { min($0, spread.perCluster.upperBound) } ?? deployment.count
+    }
+    // Caps that are too low, and a cluster that is alone, may keep the counts.
+    let isHeld = living.count == 1 && spread.whenAlone == .hold
+    guard !isHeld, used.map(allowed).reduce(0, +) >= spread.replicas else { return }
+    let room = used.reduce(0) { $0 + min(allowed($1), max($1.room, $1.ready)) }
+    let ready = used.map(\.ready).reduce(0, +)
+    if ready < min(room, spread.replicas) {
+      violate("22: \(ready) of \(spread.replicas) replicas are ready, with room for \(room)")
+    }
+    guard room >= spread.replicas else { return }
+    // Minimums and counts without consent can exceed the total, and an HPA keeps one replica.
+    let least = used.reduce(0) {
+      $0 + ($1.wanted.cap == nil ? $1.count : spread.perCluster.lowerBound)
+    }
+    let unused = living.filter { !isUsed($0, spread, drained: drained) }.map { deployments[$0] }
+    let all = ready + unused.reduce(0) { $0 + ($1.wanted.cap == nil ? 0 : $1.ready) }
+    if all > max(spread.replicas, least) + deployments.count(where: \.wanted.hasAutoscaler) {
+      violate("22: \(all) replicas stay, for a total of \(spread.replicas)")
+    }
+  }
+}
