@@ -102,6 +102,7 @@ final class OperatorProcess: SimulatedPlatform {
         process.informPeer(.relinquish)
         queue.clear()
       case .watch(let configurations): startWatches(configurations)
+      case .unwatch(let types): for type in types { watches.removeValue(forKey: type)?.stop() }
       case .publishNetworks(let networks): process.informPeer(.networks(networks))
       case .createGatewayKey(let replica):
         answer(.gatewayKeyCreated(replica: replica, site.gatewayKey(replica)))

@@ -40,6 +40,8 @@ final class SimulatedWatch {
     handle(.start)
   }
 
+  func stop() { handle(.stop) }
+
   /// Breaks the connection of the open watch.
   func reset() {
     guard let call = open.take() else { return }

@@ -51,11 +51,21 @@ package actor ClusterWatch {
 
   package func stop() {
     isStopped = true
-    for type in watches.keys.sorted() {
-      handle(type, .stop)
-      watches[type]?.task?.cancel()
-      watches[type]?.timer?.cancel()
+    for type in watches.keys.sorted() { halt(type) }
+  }
+
+  /// Ends some watches, and forgets their objects.
+  package func remove(_ types: [ResourceType]) {
+    for type in types {
+      halt(type)
+      watches[type] = nil
     }
+  }
+
+  private func halt(_ type: ResourceType) {
+    handle(type, .stop)
+    watches[type]?.task?.cancel()
+    watches[type]?.timer?.cancel()
   }
 
   /// The current objects; `nil` until every type was listed once.

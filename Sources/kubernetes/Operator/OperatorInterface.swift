@@ -102,6 +102,8 @@ extension Operator {
     case recordEvents([APIRequest])
     /// Starts those of these watches that are not running.
     case watch([WatchConfiguration])
+    /// Ends the watches of these types, and forgets their objects.
+    case unwatch([ResourceType])
     /// Replaces the names of load balancers whose addresses are kept up to date.
     case resolve(Set<String>)
     /// For `Peer.Input.networks`.

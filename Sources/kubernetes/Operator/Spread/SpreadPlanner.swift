@@ -21,13 +21,16 @@ struct SpreadPlanner: Sendable {
     namespaces: [String: String], effects: inout [Operator.Effect]
   ) -> [String: [DeploymentName: LocalDeployment]] {
     var out: [String: [DeploymentName: LocalDeployment]] = [:]
-    if isWatching { reader.update(objects, changed: changed) }
-    for slice in view.slices(of: cluster) {
+    let slices = view.slices(of: cluster).filter { !$0.spreads.isEmpty }
+    if isWatching == slices.isEmpty {
+      isWatching.toggle()
+      effects.append(isWatching ? .watch(WorkloadReader.watches) : .unwatch(WorkloadReader.types))
+      reader.update(objects, changed: .all)
+    } else if isWatching {
+      reader.update(objects, changed: changed)
+    }
+    for slice in slices {
       for name in slice.spreads.map(\.deployment) {
-        if !exchange(&isWatching, with: true) {
-          effects.append(.watch(WorkloadReader.watches))
-          reader.update(objects, changed: .all)
-        }
         out[slice.name, default: [:]][name] = reader.workload(
           name, isInSlice: namespaces[name.namespace] == slice.name, in: objects)
       }

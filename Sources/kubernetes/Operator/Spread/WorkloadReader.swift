@@ -5,7 +5,7 @@ internal import Slices
 
 /// Describes the Deployments that spreads name.
 struct WorkloadReader: Sendable {
-  /// They start with the first spread, and work only with the role `starling-spread`.
+  /// They run while there is a spread, and work only with the role `starling-spread`.
   static var watches: [WatchConfiguration] {
     let consent = ["metadata", "annotations", Spread.consent]
     let keeps: [(ResourceType, [[String]])] = [
@@ -36,7 +36,7 @@ struct WorkloadReader: Sendable {
     }
   }
 
-  private static let types = watches.map(\.type)
+  static let types = watches.map(\.type)
 
   /// The autoscaler of each Deployment that has one.
   private(set) var autoscalers: [ObjectKey: ObjectKey] = [:]

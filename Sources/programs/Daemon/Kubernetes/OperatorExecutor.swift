@@ -118,6 +118,7 @@ actor OperatorExecutor: PassExecutor {
           for request in requests { _ = try? await transport.send(request) }
         }
       case .watch(let configurations): await connection.watch.start(configurations)
+      case .unwatch(let types): await connection.watch.remove(types)
       case .resolve(let names): hosts.want(names)
       case .publishNetworks(let networks): engine.publish(networks: networks)
       case .createGatewayKey(let replica):
