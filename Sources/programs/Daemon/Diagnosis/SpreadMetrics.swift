@@ -15,7 +15,8 @@ enum SpreadMetrics {
       "starling_spread_ready_replicas", help: "Ready Pods in the clusters that get traffic.",
       labels: labels, statuses.map { (names($0), Double($0.ready)) })
     registry.replace(
-      "starling_spread_stuck", help: "1 if a spread lacks room, caps or reports.", labels: labels,
+      "starling_spread_stuck",
+      help: "1 if a spread lacks room, caps or reports, or holds while alone.", labels: labels,
       statuses.map { (names($0), $0.isStuck ? 1 : 0) })
     registry.replace(
       "starling_spread_share", help: "The replicas that fall to a cluster.",

@@ -3,7 +3,7 @@ import ArgumentParser
 
 struct Describe: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show details of one slice, cluster, service, tunnel or grant.",
+    abstract: "Show details of one slice, cluster, service, spread, tunnel or grant.",
     discussion: """
       Example:
         starling describe slice blue
@@ -14,7 +14,8 @@ struct Describe: AsyncParsableCommand {
   @OptionGroup var object: ObjectArguments
 
   @Option(
-    name: .shortAndLong, help: ArgumentHelp("The namespace of the service.", valueName: "name"))
+    name: .shortAndLong,
+    help: ArgumentHelp("The namespace of the service or spread.", valueName: "name"))
   var namespace: String?
 
   @OptionGroup var common: CommonOptions

@@ -7,7 +7,8 @@ struct Drain: AsyncParsableCommand {
     abstract: "Stop sending new connections to a cluster.",
     discussion: """
       Every cluster stops resolving and load-balancing to its exports, in ten steps. Established connections \
-      finish. Services that no other cluster exports stop answering; the command lists them first.
+      finish. Services that no other cluster exports stop answering; the command lists them first. Its replicas of \
+      spreads start in the other clusters.
 
       Example, before an upgrade of eu-1:
         starling drain eu-1 --wait

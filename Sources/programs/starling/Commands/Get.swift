@@ -24,7 +24,8 @@ struct Get: AsyncParsableCommand {
   var namespace: String?
 
   @Flag(
-    name: [.customShort("A"), .long], help: "List services of all namespaces, which is the default."
+    name: [.customShort("A"), .long],
+    help: "List services or spreads of all namespaces, which is the default."
   )
   var allNamespaces = false
 

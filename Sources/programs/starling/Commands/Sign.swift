@@ -16,7 +16,7 @@ struct Sign: AsyncParsableCommand {
   @OptionGroup var manifests: ManifestOption
 
   @Option(
-    help: ArgumentHelp("Output file. Default: standard output.", valueName: "file"),
+    help: ArgumentHelp("Output file, or - for standard output.", valueName: "file"),
     completion: .file())
   var out = "-"
 
