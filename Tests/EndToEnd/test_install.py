@@ -13,7 +13,7 @@ import subprocess
 import pytest
 import yaml
 
-from lab import clusters, disruptions, footprint, installed, moving
+from lab import clusters, disruptions, footprint, installed, moving, spreading
 from lab.clusters import eventually
 from lab.installed import HOME, NAMESPACE, kubectl, starling
 from lab.kube import programs, rights
@@ -167,6 +167,11 @@ def test_removals_of_an_export_lose_no_request(pair):
 def test_a_deployment_moves_to_the_other_cluster_and_back_and_loses_no_request(pair):
     """Clients call `web`, and CoreDNS caches its answers."""
     assert moving.there_and_back(pair).failures == []
+
+
+def test_replicas_burst_from_a_full_quota_and_return_without_a_lost_request(pair):
+    with spreading.example(pair):
+        assert spreading.burst_and_back(pair).failures == []
 
 
 def test_the_installer_adapted_to_each_cluster(lab, pair):

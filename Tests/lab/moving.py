@@ -1,8 +1,9 @@
 """Runs docs/how-to/move-a-service.md while a client in each cluster calls `web`. For the tests and the demo."""
 
+import contextlib
 import os
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from . import guides, installed
 from .clusters import eventually
@@ -18,26 +19,27 @@ def _run(section: str, contexts: Sequence[str]) -> None:
     guides.run(guides.script(PAGE, "The application") + guides.script(PAGE, section), environment, timeout=600)
 
 
-def _client(context: str, *program: str) -> list[str]:
-    return ["kubectl", "--context", context, "-n", NAMESPACE, "exec", "-i", "client", "--", "python3", "-c", *program]
+def _client(context: str, namespace: str, *program: str) -> list[str]:
+    return ["kubectl", "--context", context, "-n", namespace, "exec", "-i", "client", "--", "python3", "-c", *program]
 
 
-def _start_client(context: str) -> None:
+def _start_client(context: str, namespace: str) -> None:
     image = os.environ.get("STARLING_TEST_IMAGE", "python:3-slim")
     installed.kubectl(context, "apply", "--server-side", "-f", "-", text=f"""
         apiVersion: v1
         kind: Pod
-        metadata: {{name: client, namespace: {NAMESPACE}}}
+        metadata: {{name: client, namespace: {namespace}}}
         spec:
           terminationGracePeriodSeconds: 0
           containers: [{{name: client, image: "{image}", command: [sleep, infinity], resources: {installed.RESOURCES}}}]
         """)
 
 
-def _wait_for_ten_answers(context: str) -> None:
+def wait_for_ten_answers(context: str, namespace: str) -> None:
     """Each connection takes its own gateway."""
     connect = "import socket\nfor _ in range(10): socket.create_connection((b'web', 80), 2).close()"
-    eventually(lambda: not subprocess.run(_client(context, connect), input=b"", capture_output=True).returncode,
+    command = _client(context, namespace, connect)
+    eventually(lambda: not subprocess.run(command, input=b"", capture_output=True).returncode,
                WAIT_SECONDS, f"{context} reaches web", 0.5)
 
 
@@ -46,29 +48,39 @@ def _wait_for_cluster(stream: RequestStream, name: str) -> None:
     stream.wait_for_answers(f"answers from {name}", lambda latest: all(one.pod == name for one in latest))
 
 
-def there_and_back(contexts: Sequence[str]) -> Streams:
-    """Returns the streams, whose `failures` describe the lost requests."""
+def stream(context: str, namespace: str) -> RequestStream:
+    return RequestStream(f"{context} to web", _client(context, namespace, installed.PROGRAM, "ask", "web", "80", "10"))
+
+
+@contextlib.contextmanager
+def clients(contexts: Sequence[str], namespace: str) -> Iterator[None]:
+    """A namespace of the slice in each cluster, with the Pod `client`."""
     for context in contexts:
-        installed.kubectl(context, "create", "namespace", NAMESPACE)
-        installed.kubectl(context, "label", "namespace", NAMESPACE, "starling.dev/slice=default")
+        installed.kubectl(context, "create", "namespace", namespace)
+        installed.kubectl(context, "label", "namespace", namespace, "starling.dev/slice=default")
     try:
         for context in contexts:
-            account = ["-n", NAMESPACE, "wait", "serviceaccount/default", "--for=create", f"--timeout={WAIT_SECONDS}s"]
+            account = ["-n", namespace, "wait", "serviceaccount/default", "--for=create", f"--timeout={WAIT_SECONDS}s"]
             installed.kubectl(context, *account)
-            _start_client(context)
+            _start_client(context, namespace)
+        yield
+    finally:
+        for context in contexts:
+            installed.kubectl(context, "delete", "namespace", namespace, "--wait=false")
+
+
+def there_and_back(contexts: Sequence[str]) -> Streams:
+    """Returns the streams, whose `failures` describe the lost requests."""
+    with clients(contexts, NAMESPACE):
         _run("1. Start in one cluster", contexts)
         for context in contexts:
-            _wait_for_ten_answers(context)
-        streams = [RequestStream(f"{context} to web", _client(context, installed.PROGRAM, "ask", "web", "80", "10"))
-                   for context in contexts]
+            wait_for_ten_answers(context, NAMESPACE)
+        streams = [stream(context, NAMESPACE) for context in contexts]
         with Streams("a move and back", streams) as running:
             for section, home in (("2. Move", "us"), ("3. Move back", "eu")):
                 running.begin(section)
                 _run(section, contexts)
-                for stream in streams:
-                    _wait_for_cluster(stream, home)
+                for one in streams:
+                    _wait_for_cluster(one, home)
         _run("Remove the example", contexts)
         return running
-    finally:
-        for context in contexts:
-            installed.kubectl(context, "delete", "namespace", NAMESPACE, "--wait=false")

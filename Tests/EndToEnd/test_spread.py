@@ -1,0 +1,94 @@
+"""Replicas follow room and losses over three real clusters, under requests to the ordinary name.
+
+The tests run in order. `test_install.py` has the burst on two clusters."""
+
+import json
+import os
+import time
+
+import pytest
+
+from lab import installed, moving, spreading
+from lab.clusters import eventually
+from lab.kube.traits import Traits
+from lab.request_stream import WAIT_SECONDS
+from lab.spreading import NAMESPACE
+
+CONTEXTS = ["eu", "us", "ap"]
+LOST_AFTER = 10
+
+pytestmark = [pytest.mark.slow, pytest.mark.clusters(*map(Traits, CONTEXTS))]
+
+
+@pytest.fixture(scope="module")
+def three(lab):
+    contexts = [f"--context={name}" for name in CONTEXTS]
+    assert installed.starling("install", *contexts, "--registry", os.environ["STARLING_TEST_REGISTRY"]) == 0
+    with spreading.example(CONTEXTS):
+        yield lab
+
+
+def condition(context):
+    status = json.loads(installed.kubectl(context, "get", "slice/default", "-o", "json"))["status"]
+    return next((one["reason"] for one in status["conditions"] if one["type"] == "Spread"), None)
+
+
+def test_a_cluster_with_a_full_quota_bursts_and_takes_its_share_back(three):
+    assert spreading.burst_and_back(CONTEXTS).failures == []
+    assert condition("us") == "Placed"
+
+
+def test_the_others_take_over_from_a_cluster_that_is_cut_off(three):
+    spreading.run(CONTEXTS, then="spread 4")
+    spreading.wait_for(CONTEXTS, 4, 0, 0)
+    with spreading.streams("a cut", CONTEXTS):
+        three.clusters["eu"].cut()
+        began = time.monotonic()
+        eventually(lambda: [wanted for wanted, _ in spreading.counts(CONTEXTS[1:])] == [2, 2], WAIT_SECONDS,
+                   "the others scale", 0.1)
+        seconds = time.monotonic() - began
+        print(f"the others scaled {seconds - LOST_AFTER:.1f} s after lostAfter")
+        assert seconds >= LOST_AFTER
+        spreading.wait_for(CONTEXTS[1:], 2, 2)
+    for context in CONTEXTS:
+        moving.wait_for_ten_answers(context, NAMESPACE)
+    with spreading.streams("the return", CONTEXTS) as running:
+        three.clusters["eu"].heal()
+        spreading.wait_for(CONTEXTS, 4, 0, 0)
+        for stream in running.streams:
+            stream.wait_for_answers("answers from eu", lambda latest: all(one.pod == "eu" for one in latest), 150)
+    assert running.failures == []
+
+
+def test_a_drain_moves_replicas_and_traffic(three):
+    spreading.run(CONTEXTS, then="spread 4")
+    spreading.wait_for(CONTEXTS, 4, 0, 0)
+    with spreading.streams("a drain and back", CONTEXTS) as running:
+        assert installed.starling("drain", "eu", "--over", "20s", "--yes") == 0
+        spreading.wait_for(CONTEXTS, 0, 2, 2)
+        running.begin("the end of the drain")
+        assert installed.starling("undrain", "eu") == 0
+        spreading.wait_for(CONTEXTS, 4, 0, 0)
+    assert running.failures == []
+
+
+def test_pods_that_find_no_node_start_elsewhere(three):
+    eu = three.clusters["eu"]
+    spreading.run(CONTEXTS, then="spread 4")
+    spreading.wait_for(CONTEXTS, 4, 0, 0)
+    eu.kubectl("cordon", eu.nodes[0].name)
+    spreading.run(CONTEXTS, then="spread 6")
+    eventually(lambda: spreading.counts(CONTEXTS) == [(6, 4), (1, 1), (1, 1)], WAIT_SECONDS, "a burst", 0.5)
+    eu.kubectl("uncordon", eu.nodes[0].name)
+    spreading.wait_for(CONTEXTS, 6, 0, 0)
+
+
+def test_an_autoscaler_gets_its_minimum_once_it_consents(three):
+    def kubectl(*words):
+        return three.clusters["eu"].kubectl("-n", NAMESPACE, *words)
+    kubectl("autoscale", "deployment/web", "--min=1", "--max=8")
+    eventually(lambda: condition("us") == "NoConsentOnHPA", WAIT_SECONDS, "the condition", 0.5)
+    spreading.run(CONTEXTS, then="spread 5")
+    kubectl("annotate", "hpa/web", "starling.dev/spread-max=6")
+    eventually(lambda: kubectl("get", "hpa/web", "-o", "jsonpath={.spec.minReplicas}") == "5", WAIT_SECONDS,
+               "the minimum", 0.5)
