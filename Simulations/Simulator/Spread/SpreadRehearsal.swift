@@ -25,7 +25,7 @@ public final class SpreadRehearsal {
   private lazy var invariants = SpreadInvariants(self)
   private let log: EventLog
 
-  /// - Parameter keepsEvents: true to fill `events`.
+  /// Fills `events` only with `keepsEvents`.
   public init(_ plan: SpreadPlan, keepsEvents: Bool = false) {
     self.plan = plan
     simulation = Simulation(seed: plan.seed)

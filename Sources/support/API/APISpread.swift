@@ -8,7 +8,7 @@ public struct APISpread: Codable, Hashable, Sendable {
     /// This and the next are `nil` if the cluster has not reported.
     public var replicas: Int?
     public var ready: Int?
-    /// `nil` without consent.
+    /// The most replicas that the cluster allows; `nil` without consent.
     public var cap: Int?
     /// The Pods that fit; `nil` while all do.
     public var ceiling: Int?

@@ -251,7 +251,7 @@ extension StreamHub {
   func close(_ connection: StreamConnection, _ closure: StreamClosure) {
     if connection.closure == nil { connection.closure = closure }
     // A BoringSSL server sends its session tickets with its first write, even if that is the alert that closes
-    // (`do_send_new_session_ticket` in ssl/tls13_server.cc). They have some kB, and nobody uses them.
+    // (`do_send_new_session_ticket` in ssl/tls13_server.cc). They have some kB, and peers do not resume sessions.
     if connection.isStranger || closure == .idle {
       connection.gate.closeSocket()
     } else {

@@ -135,7 +135,7 @@ struct SpreadTracker: Sendable {
     var needed = max(shares.needed(of: cluster), entry.reports[cluster]?.share ?? 0)
     var patience = spread.shrinkAfter.duration
     if let admission, admission.isDrained {
-      // A drain is no passing state, but its Pods serve until the last traffic has left.
+      // A drain needs only the shortest wait, but its Pods serve until the last traffic has left.
       patience = Spread.waits.lowerBound.duration
       if admission.drainStep(at: now.wallMilliseconds) != nil { needed = .max }
     }

@@ -14,7 +14,7 @@ public struct SliceManifest: Hashable, Sendable {
   public var exportRules: ExportRules
   public var traffic = SliceTraffic()
   public var access = SliceAccess()
-  /// Ascending by Deployment.
+  /// The spreads, ascending by Deployment.
   public var spreads: [Spread] = []
 
   public static let kind = "Slice"

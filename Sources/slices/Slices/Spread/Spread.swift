@@ -5,7 +5,7 @@ public typealias DeploymentName = ServiceName
 
 /// The section `slice/<s>/spread/<namespace>/<name>`: how many replicas of a Deployment run, and in which clusters.
 public struct Spread: Hashable, Sendable {
-  /// What a cluster does when it has lost every other member of the slice.
+  /// The behaviour of a cluster when it has lost every other member of the slice.
   public enum WhenAlone: String, CaseIterable, Hashable, Sendable { case takeOver, hold }
 
   public var deployment: DeploymentName

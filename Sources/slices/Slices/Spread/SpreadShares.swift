@@ -31,7 +31,7 @@ public struct SpreadShares: Hashable, Sendable {
 
   /// The reason why all counts stay.
   public enum Hold: Hashable, Sendable {
-    /// These clusters may run replicas that nobody knows of.
+    /// These clusters may run replicas that they have not reported.
     case unreported([String])
     case capsTooLow(sum: Int)
     case alone
@@ -39,7 +39,7 @@ public struct SpreadShares: Hashable, Sendable {
   }
 
   public let spread: Spread
-  /// Ascending by cluster.
+  /// The members, ascending by cluster.
   public let members: [Member]
   /// The members that `order` or `weights` selects.
   public let placed: Set<String>

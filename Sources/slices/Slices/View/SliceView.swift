@@ -13,7 +13,7 @@ public struct SliceView: Hashable, Sendable {
   public var exportRules = ExportRules()
   public var traffic = SliceTraffic()
   public var access = SliceAccess()
-  /// Ascending by Deployment.
+  /// The spreads, ascending by Deployment.
   public var spreads: [Spread] = []
   /// Members that publish more exports than `exportRules` allows.
   public var clustersOverExportLimit: Set<String> = []
