@@ -81,7 +81,7 @@ final class RequestGuard: ChannelDuplexHandler, RemovableChannelHandler {
     case .head(let head):
       guard unanswered < Self.pipelinedLimit else {
         client.count(.pipelined)
-        isDropping = true
+        dropInput(context)
         return
       }
       unanswered += 1
@@ -94,7 +94,7 @@ final class RequestGuard: ChannelDuplexHandler, RemovableChannelHandler {
     case .end:
       forwardBody(context)
       isReceiving = false
-      isDropping = isLastRequest
+      if isLastRequest { dropInput(context) }
       client.setBusy(true)
       if client.isStranger {
         close(after: timeouts.answer, .unread, context)
@@ -103,6 +103,14 @@ final class RequestGuard: ChannelDuplexHandler, RemovableChannelHandler {
       }
     }
     context.fireChannelRead(data)
+  }
+
+  /// A read that brings only a part of a TLS record is not passed on, and NIOSSL reads again only if `autoRead` is off
+  /// (`doFlushReadData` in NIOSSLHandler.swift). The automatic read would end at the handlers behind this one.
+  private func dropInput(_ context: ChannelHandlerContext) {
+    isDropping = true
+    try? context.channel.syncOptions?.setOption(.autoRead, value: false)
+    context.read()
   }
 
   private func forwardBody(_ context: ChannelHandlerContext) {
@@ -130,8 +138,7 @@ final class RequestGuard: ChannelDuplexHandler, RemovableChannelHandler {
       isLastAnswer = head.headerFields[.connection]?.lowercased() == "close"
       if isLastAnswer, !isDropping {
         // Nothing else reads what the client still sends, and it may read its answer only after that.
-        isDropping = true
-        context.read()
+        dropInput(context)
       }
       limitReading(of: head, context)
       context.write(data, promise: promise)
