@@ -130,6 +130,7 @@ class Peers(fleet.FleetCase):
 
     def test_a_peer_has_the_series_of_rules_and_boards(self):
         self.form()
+        self.change(spread=[{"deployment": "shop/web", "replicas": 2, "order": ["rest"]}])
         self.block(self.a, "drop", "forward")
         self.wait('starling_findings{cluster="a",code="FirewallDropsForwarding",severity="error"} 1')
         self.wait('starling_import_endpoints{slice="blue",namespace="shop",service="web",cluster="b"} 1')

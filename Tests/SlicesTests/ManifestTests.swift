@@ -82,7 +82,7 @@ import Testing
         "spec.qos.guaranteedKbps: 6 is above the ceiling; allowed: at most ceilingKbps, 5",
         "spec.dns.ttl: 1m is out of range; allowed: 0s to 5s in whole seconds",
         "spec.maxcluster: unknown field; did you mean maxClusters?; allowed: access, cidr, dns, exports, "
-          + "ipv6Cidr, isolation, maxClusters, members, overlay, placement, qos, rotation, subnetSize, topology, traffic",
+          + "ipv6Cidr, isolation, maxClusters, members, overlay, placement, qos, rotation, spread, subnetSize, topology, traffic",
       ])
   }
 
