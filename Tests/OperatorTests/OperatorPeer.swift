@@ -18,6 +18,8 @@ struct OperatorPeer {
     var writes: [RegisterWrite] = []
     var names: NamingTable?
     var events: [JSON] = []
+    var watched: Set<ResourceType> = []
+    var unwatched: Set<ResourceType> = []
     /// The replicas for which a key is requested.
     var keys: [Int] = []
     var certificates: [CertificateRequest] = []
@@ -111,6 +113,8 @@ struct OperatorPeer {
         if case .configured(let report) = answer { pass.report = report }
         answers.append(answer)
       case .write(let actions): pass.actions = actions
+      case .watch(let configurations): pass.watched.formUnion(configurations.map(\.type))
+      case .unwatch(let types): pass.unwatched.formUnion(types)
       case .recordEvents(let requests):
         pass.events += requests.compactMap { $0.body.flatMap { try? JSON(parsing: $0) } }
       case .createGatewayKey(let replica): pass.keys.append(replica)

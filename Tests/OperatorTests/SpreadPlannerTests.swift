@@ -60,6 +60,20 @@ import Testing
     #expect(pass().events.contains { $0["reason"] == "SpreadLimited" })
   }
 
+  @Test func workloadsAreWatchedOnlyWhileThereIsASpread() {
+    let types: Set<ResourceType> = [.workloads, .autoscalers, .unscheduledPods]
+    var without = registers
+    without.apply([.init(path: "slice/blue/spread/shop/web", value: nil)])
+    var peer = OperatorPeer("a", gateways: 1)
+    let passes = [without, registers, registers, without, without, registers].enumerated().map {
+      peer.changedRegisters = .all
+      let now = Now(instant: .zero + .seconds(10 * ($0 + 1)), wallMilliseconds: 1)
+      return peer.pass(objects, $1, now: now)
+    }
+    #expect(passes.map { $0.watched.intersection(types) } == [[], types, [], [], [], types])
+    #expect(passes.map(\.unwatched) == [[], [], [], types, [], []])
+  }
+
   @Test mutating func whatIsMissingIsNamed() {
     #expect(workload?.state == .noDeployment)
     put(.workloads, cap: "9", spec: .empty)
