@@ -203,6 +203,7 @@ struct NetworkStreamTests {
     var limits = StreamLimits.patient
     // Enough for a real handshake beside other tests: the last peer gets in by one.
     limits.handshakeTimeout = .seconds(2)
+    limits.handshakeRenewals = 0
     let a = try await peer("a", limits: limits)
     let port = try #require(IPEndpoint(a.address)).port
     var rng = SeededGenerator(seed: 3)
@@ -221,6 +222,23 @@ struct NetworkStreamTests {
     b.send([1], to: a)
     #expect(await a.waitFor { $0.frames == [[1]] })
     try await end(a, b)
+  }
+
+  @Test("a late deadline of a handshake is renewed, but not for ever")
+  func starvedHandshake() async throws {
+    var limits = StreamLimits.patient
+    limits.handshakeTimeout = .milliseconds(100)
+    // Every timer counts as late.
+    limits.starvedFrom = .zero
+    let a = try await peer("a", limits: limits)
+    let began = ContinuousClock.now
+    let silent = try await ClientBootstrap(group: group).connect(
+      to: try #require(IPEndpoint(a.address)).socketAddress()
+    ).get()
+    #expect(await a.waitFor { $0.refusals == [.handshakeTimeout] })
+    #expect(ContinuousClock.now - began >= limits.handshakeTimeout * (1 + limits.handshakeRenewals))
+    try? await silent.close().get()
+    try await end(a)
   }
 
   @Test("a client that connects again and again is held off")

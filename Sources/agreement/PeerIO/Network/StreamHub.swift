@@ -113,9 +113,22 @@ final class StreamHub: @unchecked Sendable {
     // A channel that closes before it is active tells its handlers nothing.
     let bound = NIOLoopBound(connection, eventLoop: loop)
     channel.closeFuture.whenComplete { _ in self.closed(bound.value) }
-    end(connection, after: limits.handshakeTimeout, .refused(.handshakeTimeout))
+    limitHandshake(connection.id, renewals: limits.handshakeRenewals)
     sweepLater()
     return connection
+  }
+
+  /// Ends a handshake that takes too long. A deadline that itself comes late is renewed: this process is starved, and a
+  /// new call would repeat the work that keeps it so.
+  private func limitHandshake(_ id: StreamID, renewals: Int) {
+    let due = now + limits.handshakeTimeout
+    connections[id]?.deadline = loop.scheduleTask(in: TimeAmount(limits.handshakeTimeout)) {
+      guard let connection = self.connections[id] else { return }
+      if renewals > 0, self.now - due >= self.limits.starvedFrom {
+        return self.limitHandshake(id, renewals: renewals - 1)
+      }
+      self.close(connection, .refused(.handshakeTimeout))
+    }
   }
 
   /// Within the handshake: it goes on if this peer is acceptable.

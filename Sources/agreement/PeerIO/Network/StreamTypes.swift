@@ -103,6 +103,9 @@ public struct StreamLimits: Sendable {
   public var unadmittedFrames = 32
   public var unadmittedLifetime: Duration = .seconds(60)
   public var handshakeTimeout: Duration = .seconds(5)
+  /// How often `handshakeTimeout` begins again if its timer is at least `starvedFrom` late.
+  var handshakeRenewals = 5
+  var starvedFrom: Duration = .milliseconds(20)
   public var connectTimeout: Duration = .seconds(3)
   /// The time to connect to a sibling. The caller's `handshakeTimeout` runs meanwhile.
   var siblingTimeout: Duration = .seconds(2)
