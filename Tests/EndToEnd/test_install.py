@@ -380,11 +380,15 @@ def test_without_a_slice_only_the_agents_files_stay_on_a_node(lab, pair, bare_no
                    90, f"{node.name} is as before", 1)
 
 
-def test_uninstall_leaves_nothing_in_the_clusters(pair, before):
+def test_uninstall_leaves_nothing_in_the_clusters(pair, before, capfd):
     for context in reversed(pair):
         assert traces(context) != before[context]
         kubectl(context, "delete", "serviceexports", "--all", "-A")
+        kubectl(context, "create", "clusterrolebinding", "ours", "--clusterrole=starling-spread",
+                f"--serviceaccount={HOME}:starling")
         assert starling("uninstall", "--context", context, "--yes") == 0
+        assert "apply again after a new install: ours\n" in capfd.readouterr().err
+        kubectl(context, "delete", "clusterrolebinding", "ours")
         assert traces(context) == before[context]
 
 

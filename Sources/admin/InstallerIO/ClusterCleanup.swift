@@ -224,6 +224,19 @@ struct ClusterCleanup: Sendable {
     if count > 0 { report("deleted Starling's objects") }
     for volume in volumes { try await release(volume) }
     if let borrowed { try await client.patch(Self.home, borrowed) }
+    // A user who may not list them has removed Starling all the same.
+    try? await nameBindings(of: set)
+  }
+
+  /// The cluster's admins bind the optional roles, so the bindings are theirs to delete.
+  private func nameBindings(of set: ManifestSet) async throws {
+    let roles = Set(set.objects.filter { $0.type == .clusterRoles }.map(\.object.name))
+    let names = try await client.list(.clusterRoleBindings)
+      .filter { $0.json.at("roleRef", "name")?.string.map(roles.contains) == true }.map(\.name)
+    guard !names.isEmpty else { return }
+    progress.step(
+      "\(context): these ClusterRoleBindings stay, and apply again after a new install: \(Self.some(names))"
+    )
   }
 
   private mutating func removeConsent() async throws {

@@ -116,7 +116,8 @@ struct Uninstall: AsyncParsableCommand {
     discussion: """
       Removes the cluster from its slices and the ClusterSet, and restores its DNS, nodes and namespaces. If \
       another cluster has the same name, it revokes only this cluster's peers. It keeps your keys and the \
-      objects of others, and with them the namespace or the CRDs of the MCS API that they need.
+      objects of others, and with them the namespace or the CRDs of the MCS API that they need. It refuses \
+      an installation that Helm made.
 
       Example:
         starling uninstall --context us
