@@ -60,11 +60,12 @@ def test_the_others_take_over_from_a_cluster_that_is_cut_off(three):
     assert running.failures == []
 
 
-def test_a_drain_moves_replicas_and_traffic(three):
+def test_a_drain_moves_replicas_and_traffic(three, capfd):
     spreading.run(CONTEXTS, then="spread 4")
     spreading.wait_for(CONTEXTS, 4, 0, 0)
     with spreading.streams("a drain and back", CONTEXTS) as running:
         assert installed.starling("drain", "eu", "--over", "20s", "--yes") == 0
+        assert "it will stop answering, unless a spread starts one in time" in capfd.readouterr().out
         spreading.wait_for(CONTEXTS, 0, 2, 2)
         running.begin("the end of the drain")
         assert installed.starling("undrain", "eu") == 0

@@ -102,6 +102,8 @@ public struct DrainPlan: Hashable, Sendable {
   public var write: RegisterWrite?
   /// Names that lose their last endpoints, ascending.
   public var orphans: [String]
+  /// The orphans with a spread in their namespace. The state does not say which Deployment serves a name.
+  private var awaitingReplicas: Set<String> = []
   /// The spreads that move replicas out of the cluster, ascending.
   public var spreads: [String] = []
   /// The end of the drain, in milliseconds since 1970; 0: at once.
@@ -130,7 +132,14 @@ public struct DrainPlan: Hashable, Sendable {
     guard isDrained else { return }
     let view = ClustersetView(snapshot.table)
     orphans = Self.orphans(cluster, view)
-    spreads = view.slices(of: cluster).flatMap(\.spreads).map { "\($0.deployment)" }.sorted()
+    let slices = view.slices(of: cluster)
+    spreads = slices.flatMap(\.spreads).map { "\($0.deployment)" }.sorted()
+    for slice in slices {
+      let namespaces = Set(slice.spreads.map(\.deployment.namespace))
+      awaitingReplicas.formUnion(
+        slice.services.filter { namespaces.contains($0.service.namespace) }
+          .map { "\(slice.name)/\($0.service)" })
+    }
   }
 
   /// Services of which no other cluster in use has a ready endpoint.
@@ -154,8 +163,9 @@ public struct DrainPlan: Hashable, Sendable {
     var out: TerminalText =
       write == nil ? "" : "\(style(.warning, "~ cluster/\(cluster): \(state)"))\n"
     for name in orphans.prefix(Self.shownOrphans) {
+      let unless = awaitingReplicas.contains(name) ? ", unless a spread starts one in time" : ""
       let line = style(
-        .warning, "! \(name) has no endpoint in another cluster: it will stop answering")
+        .warning, "! \(name) has no endpoint in another cluster: it will stop answering\(unless)")
       out += "\(line)\n"
     }
     if orphans.count > Self.shownOrphans {
