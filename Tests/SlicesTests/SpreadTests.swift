@@ -109,6 +109,39 @@ import Testing
     #expect(notes.contains { $0.contains("the caps allow 6 of 7") })
   }
 
+  @Test func thePlanPointsToTheChecksOfANewEntryAndThenNamesWhatClustersLack() throws {
+    var table = registers()
+    let wanted = try manifest(["deployment": "shop/web", "replicas": 2])
+    func notes() throws -> [String] {
+      try SlicePlan(applying: wanted, to: table).notes.filter { $0.hasPrefix("spread") }
+    }
+    #expect(try notes().map { $0.hasSuffix("starling explain spread/shop/web") } == [true])
+    table.apply(try SlicePlan(applying: wanted, to: table).writes)
+    #expect(try notes() == [])
+    table.apply(
+      [member("a"), member("b", .noDeployment), member("c", .noConsent)].map {
+        .init(
+          scope: .slice("blue"), path: "slice/blue/replicas/\($0.cluster)/shop/web",
+          value: $0.report?.register)
+      })
+    #expect(
+      try notes() == [
+        "spread shop/web: b: the Deployment is missing",
+        "spread shop/web: c: the Deployment lacks the annotation starling.dev/spread-max",
+      ])
+  }
+
+  @Test func aHoldNamesItsCauseAndShowsTheCountsAsShares() {
+    func status(_ shares: SpreadShares) -> SpreadStatus {
+      SpreadStatus(slice: "blue", shares, hold: shares.hold)
+    }
+    let typo = status(shares(3, [member("a")]) { $0.order = [.cluster("z")] })
+    #expect(typo.message.contains("names no member") && typo.nonMembers == ["z"])
+    #expect(status(shares(3, [member("a", .noDeployment)])).message.contains("no selected cluster"))
+    let low = status(shares(20, [member("a", cap: 6, running: 4), member("b", cap: 6)]))
+    #expect(low.shares.members.map(low.share) == [4, 0])
+  }
+
   @Test func minimumsComeFirstAndThenOrderOrWeights() {
     let all = [member("a", cap: 6), member("b"), member("c")]
     #expect(counts(shares(10, all)) == [4, 3, 3])

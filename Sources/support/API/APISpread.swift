@@ -5,7 +5,7 @@ public struct APISpread: Codable, Hashable, Sendable {
     /// `Scaling`, or the reason why the cluster does not run any share that its cap allows.
     public var state: String
     public var share: Int
-    /// This and the next are `nil` if the cluster has not reported.
+    /// This and the next are `nil` if the cluster has not reported, or its peer cannot see the Deployment.
     public var replicas: Int?
     public var ready: Int?
     /// The most replicas that the cluster allows; `nil` without consent.

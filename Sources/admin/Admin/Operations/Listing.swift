@@ -163,6 +163,10 @@ public struct Listing: Sendable {
     case .spreads:
       let found = try filter(try await spreads(), name, kind, by: \.deployment)
       try show(found, Tables.shares(found)) { "spread/\($0.deployment)" }
+      guard !format.isStructured, format != .name else { return }
+      for spread in found {
+        session.print("\n\(spread.deployment) \(spread.state): \(spread.detail)\n")
+      }
     case .grants:
       let all = try await client.get("/v1/grants", as: APIGrants.self).grants
       for grant in try GrantLookup.find(name, in: all) {

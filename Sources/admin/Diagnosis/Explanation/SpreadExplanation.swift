@@ -25,6 +25,11 @@ extension Explanation {
       .passed, "slice \(status.slice) spreads it",
       "\(spread.replicas) replicas: " + (least > 0 ? "\(least) for each cluster, then " : "") + rule
     )
+    for name in status.nonMembers {
+      add(
+        .warning, "cluster \(name)", "it is not a member of the slice",
+        fix: "Correct the name in the entry, or take it out.")
+    }
     for member in shares.members {
       let obstacle = status.obstacle(of: member)
       add(
@@ -37,7 +42,9 @@ extension Explanation {
     let isMet = status.hold == nil && shares.total >= spread.replicas
     check(
       isMet, "the shares add up", isMet ? "\(sum)\(shares.total)" : status.message,
-      fix: "See the clusters above. Raise \(Spread.consent) or perCluster.max, or lower replicas.")
+      fix: status.reason == .capsTooLow && !shares.limits.isEmpty
+        ? "See the clusters above. Raise \(Spread.consent) or perCluster.max, or lower replicas."
+        : "See the clusters above.")
     guard isMet else { return }
     proof = "\(status.ready) of \(spread.replicas) replicas are ready"
     add(
@@ -62,7 +69,8 @@ extension Explanation {
     let (most, asked) = (status.spread.perCluster.upperBound, shares.asked(of: cluster))
     var out: [String?] = [
       shares.placed.contains(cluster) ? nil : "not selected",
-      "share \(shares[cluster]), cap \(report.cap)" + (most < report.cap ? ", max \(most)" : ""),
+      "share \(status.share(of: member)), cap \(report.cap)"
+        + (most < report.cap ? ", max \(most)" : ""),
       running,
     ]
     guard status.hold == nil, member.presence == .present else { return out }
@@ -71,7 +79,7 @@ extension Explanation {
       let needed = min(report.replicas, shares.needed(of: cluster))
       out.append(
         needed > asked
-          ? "it keeps \(needed) until the others' Pods are ready"
+          ? "it keeps \(needed) until the others' ready Pods cover the total"
           : "\(report.replicas - asked) are spare, and end after shrinkAfter unless an HPA wants them"
       )
     }

@@ -22,7 +22,8 @@ enum SpreadMetrics {
       "starling_spread_share", help: "The replicas that fall to a cluster.",
       labels: labels + ["cluster"],
       statuses.flatMap { status in
-        status.shares.placed.map { (names(status) + [$0], Double(status.shares[$0])) }
+        status.shares.members.filter { status.shares.placed.contains($0.cluster) }
+          .map { (names(status) + [$0.cluster], Double(status.share(of: $0))) }
       })
   }
 }

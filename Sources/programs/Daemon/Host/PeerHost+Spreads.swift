@@ -8,8 +8,10 @@ extension PeerHost {
       let clusters = status.shares.members.map { member in
         var out = APISpread.Cluster(
           name: member.cluster, state: status.state(of: member),
-          share: status.hold == nil ? status.shares[member.cluster] : member.report?.replicas ?? 0)
-        (out.replicas, out.ready) = (member.report?.replicas, member.report?.ready)
+          share: status.share(of: member))
+        if let report = member.report, ![.noRole, .notInSlice].contains(report.state) {
+          (out.replicas, out.ready) = (report.replicas, report.ready)
+        }
         out.cap = member.report.flatMap { $0.state == .scaling ? $0.cap : nil }
         out.ceiling = member.report?.ceiling
         return out

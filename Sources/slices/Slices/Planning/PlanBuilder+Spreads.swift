@@ -8,8 +8,14 @@ extension PlanBuilder {
     for spread in manifest.spreads {
       let path = SlicePath.spread(slice: manifest.name, deployment: spread.deployment)
       put(spread, at: path)
-      stale.remove(path.text)
-      notes += warnings(for: spread, in: manifest).map { "spread \(spread.deployment): \($0)" }
+      var found = warnings(for: spread, in: manifest)
+      if stale.remove(path.text) == nil, found.isEmpty {
+        found = [
+          "clusters check the Deployment and their consent once this is applied. "
+            + "Then see: starling explain spread/\(spread.deployment)"
+        ]
+      }
+      notes += found.map { "spread \(spread.deployment): \($0)" }
     }
     for path in stale.sorted().compactMap(SlicePath.init) { delete(path) }
   }
@@ -23,24 +29,31 @@ extension PlanBuilder {
       return SpreadShares.Member(cluster, value.flatMap { ReplicaReport($0) })
     }
     let shares = SpreadShares(spread, members: members)
+    let status = SpreadStatus(slice: manifest.name, shares, hold: shares.hold)
     var out = shares.placed.sorted().filter {
       source.value(SlicePath.clusterInfo($0).text)?["version"] == "0.1.0"
     }.map { "\($0) runs release 0.1.0, which cannot scale; all counts stay" }
-    out += Set(spread.clusters).subtracting(members.map(\.cluster)).sorted().map {
-      "it names \($0), which is not a member"
-    }
+    out += status.nonMembers.map { "it names \($0), which is not a member" }
     let namespace = spread.deployment.namespace
     let homes = manifest.members.count {
       shares.placed.contains($0.cluster)
         && ($0.namespaces.contains(namespace) || $0.namespaces == [SliceMember.everyNamespace])
     }
     let most = homes * spread.perCluster.upperBound
-    if homes == 0 {
+    if shares.placed.isEmpty {
+      out.append(status.message)
+    } else if homes == 0 {
       out.append("none of its clusters lists the namespace \(namespace)")
     } else if most < spread.replicas {
       out.append("counts stay: perCluster.max allows \(most) of \(spread.replicas) replicas")
     } else if case .capsTooLow = shares.hold {
-      out.append(SpreadStatus(slice: manifest.name, shares, hold: shares.hold).message)
+      out.append(status.message)
+    } else {
+      for member in members where member.report.map({ $0.state != .scaling }) == true {
+        if let obstacle = status.obstacle(of: member) {
+          out.append("\(member.cluster): \(obstacle.text)")
+        }
+      }
     }
     let least = shares.placed.count * spread.perCluster.lowerBound
     if least > spread.replicas {

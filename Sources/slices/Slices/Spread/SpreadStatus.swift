@@ -27,6 +27,16 @@ public struct SpreadStatus: Hashable, Sendable {
   /// The ready Pods of the clusters that get traffic.
   public var ready: Int { shares.members.reduce(0) { $0 + ($1.isOut ? 0 : $1.report?.ready ?? 0) } }
 
+  /// The clusters that the entry names although they are not members, ascending.
+  public var nonMembers: [String] {
+    Set(spread.clusters).subtracting(shares.members.map(\.cluster)).sorted()
+  }
+
+  /// Returns the share that is in force: while all counts stay, it is the member's count.
+  public func share(of member: SpreadShares.Member) -> Int {
+    hold == nil ? shares[member.cluster] : member.report?.replicas ?? 0
+  }
+
   public var reason: Reason {
     switch hold {
     case .unreported: .noReport
@@ -47,6 +57,8 @@ public struct SpreadStatus: Hashable, Sendable {
       switch hold {
       case .unreported(let names):
         "counts stay: no report from \(names.prefix(8).joined(separator: ", ")), which may run an older release"
+      case .capsTooLow where shares.placed.isEmpty: "counts stay: `order` names no member"
+      case .capsTooLow where shares.limits.isEmpty: "counts stay: no selected cluster scales it"
       case .capsTooLow(let sum): "counts stay: the caps allow \(sum) of \(total) replicas"
       case .alone: "counts stay: this cluster has lost all others, and whenAlone is hold"
       case .unconfirmed: "counts stay: no other cluster has confirmed this peer's state"
@@ -101,7 +113,7 @@ public struct SpreadStatus: Hashable, Sendable {
       ("the namespace takes no part in the slice", "starling explain slice/\(slice)")
     case .noRole:
       (
-        "the peer may not read Deployments",
+        "the peer may not read Deployments, so its Pods do not count",
         "kubectl create clusterrolebinding starling-spread --clusterrole=starling-spread "
           + "--serviceaccount=starling-system:starling"
       )
