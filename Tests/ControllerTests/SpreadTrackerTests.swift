@@ -82,6 +82,15 @@ private struct SpreadWorld {
     #expect(spread.run(for: 1) == 2)
   }
 
+  @Test func theOldReportOfAClusterThatReturnsReplacesNothingAtFirst() throws {
+    var spread = try SpreadWorld { $0.shrinkAfter = .seconds(10) }
+    spread.world.heard = ["a", "b"]
+    #expect(spread.run(for: 62) == 3)
+    spread.world.heard = ["a", "b", "c"]
+    #expect(spread.run(for: 24) == 3)
+    #expect(spread.run(for: 3) == 2)
+  }
+
   @Test(arguments: [(Spread.WhenAlone.takeOver, 6), (.hold, 2)])
   func aClusterThatIsAloneFollowsTheEntry(choice: Spread.WhenAlone, count: Int) throws {
     var spread = try SpreadWorld { $0.whenAlone = choice }

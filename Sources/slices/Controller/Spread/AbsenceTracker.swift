@@ -6,6 +6,8 @@ struct AbsenceTracker: Sendable {
   /// A quiet tunnel is asked only after gossip has missed its cluster. If its verdict follows within this time, the
   /// silence counts from that miss.
   static let verdictTime: Duration = .seconds(8)
+  /// A peer that returns without its API server cannot correct its old report, and needs 10 s to say so.
+  static let returnTime: Duration = .seconds(15)
 
   private struct Absence: Sendable {
     /// Since when no peer of the cluster has been heard.
@@ -15,6 +17,8 @@ struct AbsenceTracker: Sendable {
     /// Since when gossip and tunnels have both been silent.
     var silent: Instant?
     var isUnreachable = false
+    /// Until when its report may still be the one from before its absence.
+    var returning = Instant.zero
   }
 
   private var absences: [String: Absence] = [:]
@@ -31,6 +35,7 @@ struct AbsenceTracker: Sendable {
       var absence = absences[cluster] ?? Absence()
       let isHeard = heard.contains(cluster)
       absence.missed = isHeard && !doubted.contains(cluster) ? nil : absence.missed ?? now
+      if absence.mute != nil, able.contains(cluster) { absence.returning = now + Self.returnTime }
       absence.mute = able.contains(cluster) ? nil : absence.mute ?? now
       let start = absence.missed.flatMap { now - $0 <= Self.verdictTime ? $0 : nil } ?? now
       absence.silent = isHeard || reachable.contains(cluster) ? nil : absence.silent ?? start
@@ -48,6 +53,7 @@ struct AbsenceTracker: Sendable {
     let silentAt = absence.mute.map { $0 + lostAfter } ?? .distantFuture
     if lostAt <= now { return (.lost, .distantFuture) }
     if silentAt <= now { return (.silent, lostAt) }
+    if now < absence.returning { return (.doubtful, min(lostAt, silentAt, absence.returning)) }
     let isDoubtful = absence.missed != nil || absence.mute != nil || absence.isUnreachable
     return (isDoubtful ? .doubtful : .present, min(lostAt, silentAt))
   }
