@@ -11,9 +11,11 @@ final class SpreadInvariants {
   /// When each cluster last grew.
   private var grownAt: [Int: Instant] = [:]
 
-  /// Longer than any wait of a spread, a Pod's start and a backoff together.
+  /// Longer than any wait of a spread and a Pod's start together.
   private static let quietTime: Duration = .seconds(45)
-  private static let settlingLimit: Duration = .seconds(240)
+  /// Also has room for the longest backoff of a watch, and the doubt about a cluster that returns.
+  private static let stuckTime: Duration = .seconds(90)
+  private static let settlingLimit: Duration = .seconds(195)
 
   init(_ rehearsal: SpreadRehearsal) { self.rehearsal = rehearsal }
 
@@ -52,7 +54,11 @@ final class SpreadInvariants {
       if count > cap { violate("24: \(name) grows to \(count), above its cap of \(cap)") }
       return
     }
-    if isUsed(index, spread, drained: drained), count < min(cap, spread.perCluster.lowerBound) {
+    // A write that was on its way follows the earlier entry.
+    let isCurrent = now - rehearsal.editedAt > .milliseconds(200)
+    if isCurrent, isUsed(index, spread, drained: drained),
+      count < min(cap, spread.perCluster.lowerBound)
+    {
       violate("24: \(name) shrinks to \(count), below its minimum")
     }
     if let time = grownAt[index], now - time < .seconds(9) {
@@ -67,25 +73,34 @@ final class SpreadInvariants {
   /// Runs until no count has changed for a while, and compares the result with the room that there is.
   func checkSettling(without lost: Int?) {
     let start = now
-    while violations.isEmpty, now - max(start, lastScale) < Self.quietTime {
+    while violations.isEmpty {
+      let quiet = now - max(start, lastScale)
+      if quiet >= Self.quietTime {
+        guard let sentence = imbalance(without: lost) else { return }
+        if quiet >= Self.stuckTime { return violate(sentence) }
+      }
       rehearsal.simulation.run(for: .seconds(1))
-      if now - start > Self.settlingLimit { violate("25: the counts do not settle") }
+      if lastScale - start > Self.settlingLimit { violate("25: the counts do not settle") }
     }
+  }
+
+  /// Returns the violation that the present counts are if they stay.
+  private func imbalance(without lost: Int?) -> String? {
     let living = deployments.indices.filter { $0 != lost }
-    guard violations.isEmpty, let (spread, drained) = view(of: living[0]) else { return }
+    guard let (spread, drained) = view(of: living[0]) else { return nil }
     let used = living.filter { isUsed($0, spread, drained: drained) }.map { deployments[$0] }
     func allowed(_ deployment: SimulatedDeployment) -> Int {
       deployment.wanted.cap.map { min($0, spread.perCluster.upperBound) } ?? deployment.count
     }
     // Caps that are too low, and a cluster that is alone, may keep the counts.
     let isHeld = living.count == 1 && spread.whenAlone == .hold
-    guard !isHeld, used.map(allowed).reduce(0, +) >= spread.replicas else { return }
+    guard !isHeld, used.map(allowed).reduce(0, +) >= spread.replicas else { return nil }
     let room = used.reduce(0) { $0 + min(allowed($1), max($1.room, $1.ready)) }
     let ready = used.map(\.ready).reduce(0, +)
     if ready < min(room, spread.replicas) {
-      violate("22: \(ready) of \(spread.replicas) replicas are ready, with room for \(room)")
+      return "22: \(ready) of \(spread.replicas) replicas are ready, with room for \(room)"
     }
-    guard room >= spread.replicas else { return }
+    guard room >= spread.replicas else { return nil }
     // Minimums and counts without consent can exceed the total, and an HPA keeps one replica.
     let least = used.reduce(0) {
       $0 + ($1.wanted.cap == nil ? $1.count : spread.perCluster.lowerBound)
@@ -93,7 +108,8 @@ final class SpreadInvariants {
     let unused = living.filter { !isUsed($0, spread, drained: drained) }.map { deployments[$0] }
     let all = ready + unused.reduce(0) { $0 + ($1.wanted.cap == nil ? 0 : $1.ready) }
     if all > max(spread.replicas, least) + deployments.count(where: \.wanted.hasAutoscaler) {
-      violate("22: \(all) replicas stay, for a total of \(spread.replicas)")
+      return "22: \(all) replicas stay, for a total of \(spread.replicas)"
     }
+    return nil
   }
 }

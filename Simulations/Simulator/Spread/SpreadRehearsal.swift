@@ -20,6 +20,8 @@ public final class SpreadRehearsal {
   private(set) var processes: [Int: OperatorProcess] = [:]
   /// The time until which reports may be wrong: a member lies, or Pods have just died.
   private(set) var untruthfulUntil = Instant.zero
+  /// When the entry was last changed.
+  private(set) var editedAt = Instant.zero
   private var faultsEnd = Instant.zero
   private var set = SimulatedClusterSet()
   private lazy var invariants = SpreadInvariants(self)
@@ -66,6 +68,7 @@ public final class SpreadRehearsal {
     let cluster = clusters[index(of: machine)]
     processes[machine] = OperatorProcess(
       SimulatedProcess(machine, simulation), server: cluster.server, site: cluster.site)
+    processes[machine]?.reportOutages()
     processes[machine]?.passes.wake()
   }
 
@@ -171,6 +174,7 @@ public final class SpreadRehearsal {
         SliceMember(cluster: $0.site.name, namespaces: [SpreadPlan.deployment.namespace])
       })
     manifest.spreads = [spread]
+    editedAt = simulation.now
     sign { (try? SlicePlan(applying: manifest, to: $0).writes) ?? [] }
   }
 
