@@ -224,7 +224,7 @@ struct ClusterCleanup: Sendable {
     if count > 0 { report("deleted Starling's objects") }
     for volume in volumes { try await release(volume) }
     if let borrowed { try await client.patch(Self.home, borrowed) }
-    // A user who may not list them has removed Starling all the same.
+    // The removal has succeeded, even if the user may not list ClusterRoleBindings.
     try? await nameBindings(of: set)
   }
 
