@@ -56,17 +56,18 @@ final class OperatorProcess: SimulatedPlatform {
   /// True if no write is waiting or running.
   var isIdle: Bool { queue.isIdle }
 
-  /// Publishes the loss of the API server as the daemon's `KubernetesPlatform` does: at the second check without a watch.
-  func reportOutages(wasDisconnected: Bool = false) {
-    process.schedule(after: .seconds(5)) { [self] in
-      let isDisconnected = !watches.values.contains { $0.machine.isConnected }
+  /// Publishes the loss of the API server, and its return, from now on.
+  func reportOutages(_ earlier: OutageDetector = OutageDetector()) {
+    process.schedule(after: OutageDetector.interval) { [self] in
+      var detector = earlier
+      let isConnected = watches.values.contains { $0.machine.isConnected }
       let path = PeerSnapshot.outagePath(process.machine.id, of: site.name)
-      let isPublished = process.machine.process?.look { $0.state.value(path) != nil }
-      if !isDisconnected || wasDisconnected, isPublished != isDisconnected {
-        let value: Value? = isDisconnected ? true : nil
+      let isPublished = process.machine.process?.look { $0.state.value(path) != nil } == true
+      if let outage = detector.check(isConnected: isConnected, isPublished: isPublished) {
+        let value: Value? = outage ? true : nil
         process.informPeer(.publish([LocalRegister(scope: .clusterset, path: path, value: value)]))
       }
-      reportOutages(wasDisconnected: isDisconnected)
+      reportOutages(detector)
     }
   }
 

@@ -19,9 +19,6 @@ internal import TunnelIO
 /// `platform: kubernetes`: connects the passes to a cluster's API server. Nothing here needs another cluster, and only
 /// writing needs the API server.
 final class KubernetesPlatform: Platform {
-  /// How often the connection to the API server is checked, and the names of load balancers are looked at.
-  private static let checkInterval: Duration = .seconds(5)
-
   let passes: PassRunner
   let dns: DNSServer
   let configuration: DaemonConfiguration
@@ -127,20 +124,22 @@ final class KubernetesPlatform: Platform {
     }
   }
 
+  /// Checks the connection to the API server, and the names of load balancers.
   private func runChecks() async {
-    var wasDisconnected = false
-    while (try? await Task.sleep(for: Self.checkInterval)) != nil {
-      let isDisconnected = await !connection.watch.isConnected
-      if !isDisconnected || wasDisconnected { await publish(outage: isDisconnected) }
-      wasDisconnected = isDisconnected
+    var detector = OutageDetector()
+    while (try? await Task.sleep(for: OutageDetector.interval)) != nil {
+      await publishOutage(&detector)
       if await executor.hosts.lookUp() { passes.wake() }
     }
   }
 
-  /// Lets the ClusterProfiles of other clusters show whether this peer has lost its API server.
-  private func publish(outage: Bool) async {
+  /// Lets the ClusterProfiles and spreads of other clusters know whether this peer has lost its API server.
+  private func publishOutage(_ detector: inout OutageDetector) async {
     let path = PeerSnapshot.outagePath(engine.nodeID, of: cluster)
-    guard (try? await engine.read { $0.state.value(path) != nil }) == !outage else { return }
+    let isConnected = await connection.watch.isConnected
+    guard let isPublished = try? await engine.read({ $0.state.value(path) != nil }),
+      let outage = detector.check(isConnected: isConnected, isPublished: isPublished)
+    else { return }
     engine.publish([LocalRegister(scope: .clusterset, path: path, value: outage ? true : nil)])
   }
 

@@ -6,8 +6,8 @@ struct AbsenceTracker: Sendable {
   /// A quiet tunnel is asked only after gossip has missed its cluster. If its verdict follows within this time, the
   /// silence counts from that miss.
   static let verdictTime: Duration = .seconds(8)
-  /// A peer that returns without its API server cannot correct its old report, and needs 10 s to say so.
-  static let returnTime: Duration = .seconds(15)
+  /// A peer that returns without its API server cannot correct its old report, and needs time to say so.
+  static let returnTime: Duration = OutageDetector.delay + .seconds(5)
 
   private struct Absence: Sendable {
     /// Since when no peer of the cluster has been heard.
