@@ -11,6 +11,7 @@ final class SpreadInvariants {
   /// When each cluster last grew.
   private var grownAt: [Int: Instant] = [:]
 
+  private static let writeTime: Duration = .milliseconds(200)
   /// Longer than any wait of a spread and a Pod's start together.
   private static let quietTime: Duration = .seconds(45)
   /// Also has room for the longest backoff of a watch, and the doubt about a cluster that returns.
@@ -54,13 +55,13 @@ final class SpreadInvariants {
       if count > cap { violate("24: \(name) grows to \(count), above its cap of \(cap)") }
       return
     }
-    // A write that was on its way follows the earlier entry.
-    let isCurrent = now - rehearsal.editedAt > .milliseconds(200)
-    if isCurrent, isUsed(index, spread, drained: drained),
-      count < min(cap, spread.perCluster.lowerBound)
-    {
-      violate("24: \(name) shrinks to \(count), below its minimum")
+    // A write that was on its way during an edit follows the entry before it.
+    let replaced = zip(rehearsal.edits, rehearsal.edits.dropFirst())
+      .filter { now - $1.at <= Self.writeTime }.map(\.0.spread)
+    let isBelow = ([spread] + replaced).allSatisfy {
+      isUsed(index, $0, drained: drained) && count < min(cap, $0.perCluster.lowerBound)
     }
+    if isBelow { violate("24: \(name) shrinks to \(count), below its minimum") }
     if let time = grownAt[index], now - time < .seconds(9) {
       violate("25: \(name) shrinks \(now - time) after it grew")
     }

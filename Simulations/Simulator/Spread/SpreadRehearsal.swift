@@ -20,8 +20,8 @@ public final class SpreadRehearsal {
   private(set) var processes: [Int: OperatorProcess] = [:]
   /// The time until which reports may be wrong: a member lies, or Pods have just died.
   private(set) var untruthfulUntil = Instant.zero
-  /// When the entry was last changed.
-  private(set) var editedAt = Instant.zero
+  /// The entries that the admin has signed, oldest first.
+  private(set) var edits: [(spread: Spread, at: Instant)] = []
   private var faultsEnd = Instant.zero
   private var set = SimulatedClusterSet()
   private lazy var invariants = SpreadInvariants(self)
@@ -174,8 +174,10 @@ public final class SpreadRehearsal {
         SliceMember(cluster: $0.site.name, namespaces: [SpreadPlan.deployment.namespace])
       })
     manifest.spreads = [spread]
-    editedAt = simulation.now
-    sign { (try? SlicePlan(applying: manifest, to: $0).writes) ?? [] }
+    sign { state in
+      edits.append((spread, simulation.now))
+      return (try? SlicePlan(applying: manifest, to: state).writes) ?? []
+    }
   }
 
   /// The admin signs a change at the first peer, if that peer runs.
