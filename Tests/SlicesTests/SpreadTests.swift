@@ -131,6 +131,29 @@ import Testing
       ])
   }
 
+  @Test func aDrainNamesTheRoomThatIsLeft() throws {
+    var table = registers()
+    table.apply(
+      try SlicePlan(applying: manifest(["deployment": "shop/web", "replicas": 7]), to: table).writes
+    )
+    func shortages(after members: SpreadShares.Member...) -> [String?] {
+      table.apply(
+        members.map {
+          .init(
+            scope: .slice("blue"), path: "slice/blue/replicas/\($0.cluster)/shop/web",
+            value: $0.report?.register)
+        })
+      return SpreadDrain.all(of: "a", ClustersetView(table), in: table).map(\.shortage)
+    }
+    #expect(shortages(after: member("a", running: 3), member("b", cap: 2)) == [nil])
+    #expect(
+      shortages(after: member("c", ceiling: 3)) == [
+        "the other clusters allow 5 of 7 replicas of shop/web"
+      ])
+    #expect(shortages(after: member("c")) == [nil])
+    #expect(shortages(after: member("a"), member("c", cap: 1)) == [])
+  }
+
   @Test func aHoldNamesItsCauseAndShowsTheCountsAsShares() {
     func status(_ shares: SpreadShares) -> SpreadStatus {
       SpreadStatus(slice: "blue", shares, hold: shares.hold)

@@ -105,7 +105,7 @@ public struct DrainPlan: Hashable, Sendable {
   /// The orphans with a spread in their namespace. The state does not say which Deployment serves a name.
   private var awaitingReplicas: Set<String> = []
   /// The spreads that move replicas out of the cluster, ascending.
-  public var spreads: [String] = []
+  public var spreads: [SpreadDrain] = []
   /// The end of the drain, in milliseconds since 1970; 0: at once.
   public var endMilliseconds: UInt64
 
@@ -132,9 +132,8 @@ public struct DrainPlan: Hashable, Sendable {
     guard isDrained else { return }
     let view = ClustersetView(snapshot.table)
     orphans = Self.orphans(cluster, view)
-    let slices = view.slices(of: cluster)
-    spreads = slices.flatMap(\.spreads).map { "\($0.deployment)" }.sorted()
-    for slice in slices {
+    spreads = SpreadDrain.all(of: cluster, view, in: snapshot.table)
+    for slice in view.slices(of: cluster) {
       let namespaces = Set(slice.spreads.map(\.deployment.namespace))
       awaitingReplicas.formUnion(
         slice.services.filter { namespaces.contains($0.service.namespace) }
@@ -171,8 +170,12 @@ public struct DrainPlan: Hashable, Sendable {
     if orphans.count > Self.shownOrphans {
       out += "\(style(.warning, "! and \(orphans.count - Self.shownOrphans) more"))\n"
     }
-    if !spreads.isEmpty {
-      let names = spreads.prefix(Self.shownOrphans).joined(separator: ", ")
+    for shortage in spreads.compactMap(\.shortage).prefix(Self.shownOrphans) {
+      out += "\(style(.warning, "! \(shortage); the rest get no traffic"))\n"
+    }
+    if case let moving = spreads.filter({ $0.room != 0 }), !moving.isEmpty {
+      let names = moving.prefix(Self.shownOrphans).map { "\($0.deployment)" }.joined(
+        separator: ", ")
       out +=
         "! replicas of \(names) start elsewhere now; choose --over longer than their start takes\n"
     }

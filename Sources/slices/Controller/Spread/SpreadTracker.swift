@@ -36,8 +36,7 @@ struct SpreadTracker: Sendable {
     _ observation: Observation, paths: Changes<String>, in source: some RegisterSource
   ) {
     func read(_ key: Key, of cluster: String) -> ReplicaReport? {
-      let path = SlicePath.replicas(slice: key.slice, cluster: cluster, deployment: key.deployment)
-      return source.value(path.text, in: .slice(key.slice)).flatMap { ReplicaReport($0) }
+      source.report(of: cluster, on: key.deployment, in: key.slice)
     }
     if observation.hasSliceChanges {
       let before = exchange(&entries, with: [:])

@@ -22,11 +22,8 @@ extension PlanBuilder {
 
   /// Clusters report only after they have seen the entry, so a new entry has few warnings.
   private func warnings(for spread: Spread, in manifest: SliceManifest) -> [String] {
-    let members = manifest.members.map(\.cluster).sorted().map { cluster in
-      let path = SlicePath.replicas(
-        slice: manifest.name, cluster: cluster, deployment: spread.deployment)
-      let value = source.value(path.text, in: .slice(manifest.name))
-      return SpreadShares.Member(cluster, value.flatMap { ReplicaReport($0) })
+    let members = manifest.members.map(\.cluster).sorted().map {
+      SpreadShares.Member($0, source.report(of: $0, on: spread.deployment, in: manifest.name))
     }
     let shares = SpreadShares(spread, members: members)
     let status = SpreadStatus(slice: manifest.name, shares, hold: shares.hold)

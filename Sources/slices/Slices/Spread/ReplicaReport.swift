@@ -1,4 +1,5 @@
 public import Base
+internal import Replication
 
 /// The register `slice/<s>/replicas/<c>/<namespace>/<name>`: what one cluster says of a spread's Deployment.
 public struct ReplicaReport: Hashable, Sendable {
@@ -59,5 +60,15 @@ extension ReplicaReport: SliceSection {
     writer.put("ready", ready, default: 0)
     if let ceiling { writer.put("ceiling", .integer(Int64(ceiling))) }
     writer.put("share", share, default: 0)
+  }
+}
+
+extension RegisterSource {
+  /// Returns what a cluster has published about a Deployment; `nil` if there is no valid report.
+  public func report(of cluster: String, on deployment: DeploymentName, in slice: String)
+    -> ReplicaReport?
+  {
+    let path = SlicePath.replicas(slice: slice, cluster: cluster, deployment: deployment)
+    return value(path.text, in: .slice(slice)).flatMap { ReplicaReport($0) }
   }
 }

@@ -1,0 +1,39 @@
+/// What the drain of a cluster does to one spread, by the reports of all members.
+public struct SpreadDrain: Hashable, Sendable {
+  public var deployment: DeploymentName
+  public var replicas: Int
+  /// The replicas that the remaining clusters allow; `nil` if one of them has not reported.
+  public var room: Int?
+
+  /// Returns the spreads of which a cluster may run replicas, ascending by slice and Deployment.
+  public static func all(of cluster: String, _ view: ClustersetView, in source: some RegisterSource)
+    -> [SpreadDrain]
+  {
+    let drained = view.drained.union([cluster])
+    return view.slices(of: cluster).flatMap { slice in
+      slice.spreads.compactMap { spread in
+        let members = slice.members.filter(\.isActive).map(\.cluster).map {
+          SpreadShares.Member(
+            $0, source.report(of: $0, on: spread.deployment, in: slice.name),
+            isDrained: drained.contains($0))
+        }
+        guard members.first(where: { $0.cluster == cluster })?.report?.replicas != 0 else {
+          return nil
+        }
+        let shares = SpreadShares(spread, members: members)
+        let isKnown = members.allSatisfy {
+          $0.isOut || $0.report != nil || !shares.placed.contains($0.cluster)
+        }
+        return SpreadDrain(
+          deployment: spread.deployment, replicas: spread.replicas,
+          room: isKnown ? shares.total : nil)
+      }
+    }
+  }
+
+  /// The warning if the remaining clusters cannot run the total.
+  public var shortage: String? {
+    guard let room, room < replicas else { return nil }
+    return "the other clusters allow \(room) of \(replicas) replicas of \(deployment)"
+  }
+}
