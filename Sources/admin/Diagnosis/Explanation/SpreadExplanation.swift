@@ -27,8 +27,8 @@ extension Explanation {
     )
     for name in status.nonMembers {
       add(
-        .warning, "cluster \(name)", "it is not a member of the slice",
-        fix: "Correct the name in the entry, or take it out.")
+        .warning, "cluster \(name)", "it is not a member of the slice, or its membership is held",
+        fix: "Correct the name in the entry, or see: starling explain slice/\(status.slice)")
     }
     for member in shares.members {
       let obstacle = status.obstacle(of: member)

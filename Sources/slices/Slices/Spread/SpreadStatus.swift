@@ -27,7 +27,7 @@ public struct SpreadStatus: Hashable, Sendable {
   /// The ready Pods of the clusters that get traffic.
   public var ready: Int { shares.members.reduce(0) { $0 + ($1.isOut ? 0 : $1.report?.ready ?? 0) } }
 
-  /// The clusters that the entry names although they are not members, ascending.
+  /// The clusters that the entry names although they are not among `shares.members`, ascending.
   public var nonMembers: [String] {
     Set(spread.clusters).subtracting(shares.members.map(\.cluster)).sorted()
   }

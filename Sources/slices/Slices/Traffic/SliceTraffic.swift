@@ -122,7 +122,7 @@ extension TrafficPolicy: SliceSection {
       guard NameRules.isLabel(cluster), let weight = Int(text), (0...1000).contains(weight) else {
         reader.report(
           "weights.\(FieldReader.bare(cluster))", "is not valid",
-          allowed: "a cluster with 0 to 1000")
+          allowed: "a cluster's bare name with 0 to 1000, as in {eu-1: 2}")
         continue
       }
       weights[cluster] = weight
