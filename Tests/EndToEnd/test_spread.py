@@ -73,6 +73,29 @@ def test_a_drain_moves_replicas_and_traffic(three, capfd):
     assert running.failures == []
 
 
+def test_doctor_and_drain_name_a_total_that_cannot_be_met(three, capfd):
+    spreading.run(CONTEXTS, then="spread 4")
+    spreading.wait_for(CONTEXTS, 4, 0, 0)
+    assert "SpreadShort" not in installed.findings("us")
+
+    def allow(cap, reported):
+        for context in CONTEXTS[1:]:
+            installed.kubectl(context, "-n", NAMESPACE, "annotate", "--overwrite", "deployment/web",
+                              f"starling.dev/spread-max={cap}")
+        eventually(lambda: spreading.caps() == reported, WAIT_SECONDS, "the caps", 0.5)
+    allow(1, {"eu": 6, "us": 1, "ap": 1})
+    assert installed.starling("drain", "eu", "--over", "0s", "--yes") == 0
+    assert "the other clusters allow 2 of 4 replicas of spreading/web" in capfd.readouterr().out
+    spreading.wait_for(CONTEXTS, 2, 1, 1)
+    finding = installed.findings("us")["SpreadShort"]
+    assert finding["message"].startswith("there is room for 2 of 4")
+    assert finding["command"] == "starling explain spread/spreading/web"
+    assert installed.starling("undrain", "eu") == 0
+    allow(6, dict.fromkeys(CONTEXTS, 6))
+    spreading.wait_for(CONTEXTS, 4, 0, 0)
+    assert "SpreadShort" not in installed.findings("us")
+
+
 def test_pods_that_find_no_node_start_elsewhere(three):
     eu = three.clusters["eu"]
     spreading.run(CONTEXTS, then="spread 4")

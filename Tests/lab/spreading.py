@@ -3,10 +3,11 @@
 import contextlib
 import json
 import os
+import subprocess
 from collections.abc import Iterator, Sequence
 
 from . import guides, installed, moving
-from .clusters import eventually
+from .clusters import binaries, eventually
 from .request_stream import WAIT_SECONDS, Streams
 
 PAGE = "docs/how-to/spread.md"
@@ -26,6 +27,12 @@ def counts(contexts: Sequence[str]) -> list[tuple[int, int]]:
     found = [json.loads(installed.kubectl(one, "-n", NAMESPACE, "get", "deployment/web", "-o", "json"))
              for one in contexts]
     return [(one["spec"]["replicas"], one["status"].get("readyReplicas", 0)) for one in found]
+
+
+def caps() -> dict[str, int | None]:
+    """Returns the caps as the clusters have reported them."""
+    (spread,) = json.loads(subprocess.check_output([binaries() / "starling", "get", "spreads", "-o", "json"]))
+    return {one["name"]: one.get("cap") for one in spread["clusters"]}
 
 
 def wait_for(contexts: Sequence[str], *replicas: int) -> None:

@@ -74,6 +74,8 @@ struct Cure {
     case .noRouteBack:
       "On the server, route the slice through this host: `ip route add \(self[0]) via \(self[1])`. "
         + "If that route exists, allow the range in the server's firewall."
+    case .spreadShort:
+      "Give its clusters room or consent, or lower `replicas`. `explain` has the cure for each cluster."
     case .servicesFileInvalid: "Correct the file. Its last valid content stays in force."
     case .capabilityMissing: "Start starlingd from its systemd unit, which grants CAP_NET_ADMIN."
     case .packetRulesMissing:
@@ -126,6 +128,7 @@ struct Cure {
     case .trustAlarm, .editConflict: "starling conflicts"
     case .sliceInvalid, .sliceNotServed, .rangeOverlap: "starling edit slice \(self[0])"
     case .clusterNotJoined: "starling slice leave \(self[0]) \(cluster)"
+    case .spreadShort: "starling explain spread/\(self[0])"
     case .clusterDrained: "starling undrain \(cluster)"
     case .namespaceNotInSlice:
       "starling slice join \(self[0]) \(cluster)"

@@ -44,6 +44,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case exportUnreachable = "ExportUnreachable"
   case noRouteBack = "NoRouteBack"
   case servicesFileInvalid = "ServicesFileInvalid"
+  case spreadShort = "SpreadShort"
 
   // Standalone hosts.
   case capabilityMissing = "CapabilityMissing"
@@ -83,7 +84,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .pathMTULow, .storageLow, .editConflict, .clusterNotJoined, .clusterDrained, .exportConflict,
       .resolverNotForwarding, .namespaceUnlabelled, .nodeAgentMissing, .kubeProxyDown,
       .peerDegraded, .tunnelDegraded, .singlePeer, .peerNotAdmitted, .peersOnOneNode,
-      .gatewaysOnOneNode, .standbyDNSDown, .stateNotSaved:
+      .gatewaysOnOneNode, .standbyDNSDown, .stateNotSaved, .spreadShort:
       .warning
     default: .error
     }
@@ -107,7 +108,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   var isCommon: Bool {
     [
       .clusterDrained, .clusterNotJoined, .sliceInvalid, .editConflict, .trustAlarm,
-      .clusterRebuilt,
+      .clusterRebuilt, .spreadShort,
     ].contains(self)
   }
 

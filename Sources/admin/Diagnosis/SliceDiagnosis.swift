@@ -27,6 +27,15 @@ public enum SliceDiagnosis {
     return out.bounded
   }
 
+  /// Returns the attributed findings of the asked peer's spreads. All members compute them alike.
+  public static func spreads(_ statuses: [SpreadStatus]) -> [Finding] {
+    statuses.filter(\.isStuck).map { status in
+      let name = "\(status.spread.deployment)"
+      return Finding(.spreadShort, "spread/\(name)", status.message, arguments: [name]).attributed(
+        to: "")
+    }.bounded
+  }
+
   /// Returns the findings of one cluster's memberships and exports.
   public static func own(
     _ view: ClustersetView, cluster: String, refusals: [ServiceExportReconciler.Refusal]

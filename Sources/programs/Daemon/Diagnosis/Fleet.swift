@@ -174,9 +174,11 @@ final class Fleet: Sendable {
       }
       return (edits + alarms).bounded.map { $0.attributed(to: "") }
     }
+    let slices =
+      SliceDiagnosis.common(view) + SliceDiagnosis.spreads(examiner.platform?.spreads ?? [])
     return DoctorReport(
       peers: members.count, answered: members.count { $0.report != nil },
-      findings: fleet.findings + traffic + SliceDiagnosis.common(view) + (state ?? []))
+      findings: fleet.findings + traffic + slices + (state ?? []))
   }
 
   /// Asks both ends of each connection that failed for a second test.
