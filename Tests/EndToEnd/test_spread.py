@@ -41,6 +41,11 @@ def test_a_cluster_with_a_full_quota_bursts_and_takes_its_share_back(three):
 def test_the_others_take_over_from_a_cluster_that_is_cut_off(three):
     spreading.run(CONTEXTS, then="spread 4")
     spreading.wait_for(CONTEXTS, 4, 0, 0)
+    # During the cut, kube-proxy would use Pods of the burst that are ending. A SYN to one that has gone stays in the
+    # node's conntrack table, and fails a later request from the same port: see docs/performance.md.
+    for context in CONTEXTS[1:]:
+        installed.kubectl(context, "-n", NAMESPACE, "wait", "pods", "-l", "app=web", "--for=delete",
+                          f"--timeout={WAIT_SECONDS}s")
     with spreading.streams("a cut", CONTEXTS):
         three.clusters["eu"].cut()
         began = time.monotonic()
