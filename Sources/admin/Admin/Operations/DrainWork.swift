@@ -102,9 +102,9 @@ public struct DrainPlan: Hashable, Sendable {
   public var write: RegisterWrite?
   /// Names that lose their last endpoints, ascending.
   public var orphans: [String]
-  /// The orphans with a spread in their namespace. The state does not say which Deployment serves a name.
+  /// The services with a moving spread in their namespace. The state does not say which Deployment serves a name.
   private var awaitingReplicas: Set<String> = []
-  /// The spreads that move replicas out of the cluster, ascending.
+  /// The spreads with replicas in the cluster, ascending.
   public var spreads: [SpreadDrain] = []
   /// The end of the drain, in milliseconds since 1970; 0: at once.
   public var endMilliseconds: UInt64
@@ -134,7 +134,8 @@ public struct DrainPlan: Hashable, Sendable {
     orphans = Self.orphans(cluster, view)
     spreads = SpreadDrain.all(of: cluster, view, in: snapshot.table)
     for slice in view.slices(of: cluster) {
-      let namespaces = Set(slice.spreads.map(\.deployment.namespace))
+      let moving = spreads.filter { $0.slice == slice.name && $0.isMoving }
+      let namespaces = Set(moving.map(\.deployment.namespace))
       awaitingReplicas.formUnion(
         slice.services.filter { namespaces.contains($0.service.namespace) }
           .map { "\(slice.name)/\($0.service)" })
@@ -171,9 +172,9 @@ public struct DrainPlan: Hashable, Sendable {
       out += "\(style(.warning, "! and \(orphans.count - Self.shownOrphans) more"))\n"
     }
     for shortage in spreads.compactMap(\.shortage).prefix(Self.shownOrphans) {
-      out += "\(style(.warning, "! \(shortage); the rest get no traffic"))\n"
+      out += "\(style(.warning, "! \(shortage); the rest stay in \(cluster), without traffic"))\n"
     }
-    if case let moving = spreads.filter({ $0.room != 0 }), !moving.isEmpty {
+    if case let moving = spreads.filter(\.isMoving), !moving.isEmpty {
       let names = moving.prefix(Self.shownOrphans).map { "\($0.deployment)" }.joined(
         separator: ", ")
       out +=

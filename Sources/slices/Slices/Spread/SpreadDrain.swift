@@ -1,5 +1,6 @@
 /// What the drain of a cluster does to one spread, by the reports of all members.
 public struct SpreadDrain: Hashable, Sendable {
+  public var slice: String
   public var deployment: DeploymentName
   public var replicas: Int
   /// The replicas that the remaining clusters allow; `nil` if one of them has not reported.
@@ -25,11 +26,14 @@ public struct SpreadDrain: Hashable, Sendable {
           $0.isOut || $0.report != nil || !shares.placed.contains($0.cluster)
         }
         return SpreadDrain(
-          deployment: spread.deployment, replicas: spread.replicas,
+          slice: slice.name, deployment: spread.deployment, replicas: spread.replicas,
           room: isKnown ? shares.total : nil)
       }
     }
   }
+
+  /// False if it is known that no replica can start elsewhere.
+  public var isMoving: Bool { room != 0 }
 
   /// The warning if the remaining clusters cannot run the total.
   public var shortage: String? {
