@@ -11,6 +11,27 @@ import Testing
     return SliceDiagnosis.spreads([SpreadStatus(slice: "blue", shares, hold: shares.hold)])
   }
 
+  @Test func explainNamesTheBoundsThatLimitADrain() {
+    func member(_ name: String, cap: Int) -> SpreadShares.Member {
+      var report = ReplicaReport(.scaling)
+      report.cap = cap
+      return .init(name, report, isDrained: name == "a")
+    }
+    func cures(replicas: Int) -> [String] {
+      var spread = Spread(DeploymentName(namespace: "shop", name: "web"), replicas: replicas)
+      spread.perCluster = 0...2
+      let shares = SpreadShares(
+        spread, members: [member("a", cap: 6), member("b", cap: 1), member("c", cap: 6)])
+      return Explanation(
+        spread: "shop/web", among: [SpreadStatus(slice: "blue", shares, hold: shares.hold)]
+      )
+      .steps.filter { ["cluster b", "cluster c"].contains($0.title) }.map(\.fix)
+    }
+    #expect(cures(replicas: 3) == ["", ""])
+    #expect(cures(replicas: 5).first?.contains("deployment web starling.dev/spread-max=3.") == true)
+    #expect(cures(replicas: 5).last == "Raise perCluster.max in the entry.")
+  }
+
   @Test func podsThatAreStartingAreNoFinding() {
     #expect(findings(cap: 4) == [])
   }

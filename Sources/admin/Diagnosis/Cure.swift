@@ -75,7 +75,7 @@ struct Cure {
       "On the server, route the slice through this host: `ip route add \(self[0]) via \(self[1])`. "
         + "If that route exists, allow the range in the server's firewall."
     case .spreadShort:
-      "Give its clusters room or consent, or lower `replicas`. `explain` has the cure for each cluster."
+      "Correct the entry, or give its clusters room or consent. `explain` has the cure for each cluster."
     case .servicesFileInvalid: "Correct the file. Its last valid content stays in force."
     case .capabilityMissing: "Start starlingd from its systemd unit, which grants CAP_NET_ADMIN."
     case .packetRulesMissing:

@@ -27,11 +27,12 @@ extension Explanation {
     )
     for name in status.nonMembers {
       add(
-        .warning, "cluster \(name)", "it is not a member of the slice, or its membership is held",
+        .warning, "cluster \(name)",
+        "it is not a member of the slice, or the slice does not work there",
         fix: "Correct the name in the entry, or see: starling explain slice/\(status.slice)")
     }
     for member in shares.members {
-      let obstacle = status.obstacle(of: member)
+      let obstacle = status.obstacle(of: member) ?? Self.bound(of: member, status)
       add(
         obstacle == nil ? .passed : .warning, "cluster \(member.cluster)",
         ([obstacle?.text] + Self.figures(of: member, status)).compactMap { $0 }
@@ -42,15 +43,32 @@ extension Explanation {
     let isMet = status.hold == nil && shares.total >= spread.replicas
     check(
       isMet, "the shares add up", isMet ? "\(sum)\(shares.total)" : status.message,
-      fix: status.reason == .capsTooLow && !shares.limits.isEmpty
-        ? "See the clusters above. Raise \(Spread.consent) or perCluster.max, or lower replicas."
-        : "See the clusters above.")
+      fix: shares.total < spread.replicas && !shares.limits.isEmpty
+        ? "See the clusters above, or lower replicas." : "See the clusters above.")
     guard isMet else { return }
     proof = "\(status.ready) of \(spread.replicas) replicas are ready"
     add(
       status.ready >= spread.replicas ? .passed : .warning, "the Pods are ready",
       "\(status.ready) of \(spread.replicas)",
       fix: "Pods that crash do not move. See: kubectl -n \(spread.deployment.namespace) get pods")
+  }
+
+  /// Returns the cap or maximum that keeps a cluster from running missing replicas, and the cure.
+  private static func bound(of member: SpreadShares.Member, _ status: SpreadStatus) -> (
+    text: String, cure: String
+  )? {
+    let (spread, shares) = (status.spread, status.shares)
+    guard [.noRoom, .capsTooLow].contains(status.reason), let limit = shares.limits[member.cluster]
+    else { return nil }
+    guard limit == member.report?.cap else {
+      return ("perCluster.max limits it", "Raise perCluster.max in the entry.")
+    }
+    let wanted = limit + max(1, spread.replicas - shares.total)
+    return (
+      "its cap limits it",
+      "In \(member.cluster): kubectl -n \(spread.deployment.namespace) annotate --overwrite deployment "
+        + "\(spread.deployment.name) \(Spread.consent)=\(wanted). An HPA's annotation and maxReplicas count too."
+    )
   }
 
   private static func figures(of member: SpreadShares.Member, _ status: SpreadStatus) -> [String?] {
