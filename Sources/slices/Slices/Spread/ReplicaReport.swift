@@ -64,7 +64,7 @@ extension ReplicaReport: SliceSection {
 }
 
 extension RegisterSource {
-  /// Returns what a cluster has published about a Deployment; `nil` if there is no valid report.
+  /// Returns what a cluster has published about a Deployment; `nil` without a valid report.
   public func report(of cluster: String, on deployment: DeploymentName, in slice: String)
     -> ReplicaReport?
   {
