@@ -1,6 +1,7 @@
 """Broken set-ups: `doctor` names each, and after its cure it finds nothing."""
 
 import json
+import re
 import signal
 import subprocess
 
@@ -15,11 +16,11 @@ class Doctor(fleet.FleetCase):
         self.assertEqual(done.returncode, 1 if "error" in severities else 7 if severities else 0)
         return findings
 
-    def expect(self, *wanted):
-        """Waits for exactly these pairs of code and cluster, and returns their findings."""
+    def expect(self, *wanted, text=""):
+        """Waits for exactly these pairs of code and cluster, and for the text. Returns their findings."""
         def match():
             findings = self.findings()
-            if {(finding["code"], finding["cluster"]) for finding in findings} != set(wanted):
+            if {(finding["code"], finding["cluster"]) for finding in findings} != set(wanted) or text not in str(findings):
                 raise RuntimeError(findings)
             return [findings]
         return clusters.eventually(match, 60, wanted)[0]
@@ -126,12 +127,12 @@ class Doctor(fleet.FleetCase):
         def wait(evidence, command):
             def match():
                 found = [one for one in self.findings() if one["code"] == "PeerUnreachable"]
-                if len(found) != 1 or evidence not in found[0]["message"]:
+                if len(found) != 1 or not re.search(evidence, found[0]["message"]):
                     raise RuntimeError(found)
                 if found[0]["command"].split()[:2] != command.split():
                     raise RuntimeError(found)
-                return found[0]["message"]
-            return clusters.eventually(match, 60, evidence)
+                return True
+            clusters.eventually(match, 60, evidence)
 
         self.form()
         self.block(self.c, f"ip saddr {self.a.address} drop")
@@ -143,9 +144,9 @@ class Doctor(fleet.FleetCase):
         self.c.kill()
         wait(f"{self.c.address}:7946 refuses connections", "systemctl start")
         self.c.node.ip("link set eth0 down")
-        message = wait(f"{self.c.address}:7946 does not answer", "systemctl status")
-        self.assertRegex(message, r"[ab] last heard \w+ \d+ (s|min) ago.*no tunnel from a, b answers")
-        self.assertIn("No peer of c is heard", self.a.cli("status"))
+        wait(f"{self.c.address}:7946 does not answer", "systemctl status")
+        wait(r"[ab] last heard \w+ \d+ (s|min) ago.*no tunnel from a, b answers", "systemctl status")
+        clusters.eventually(lambda: "No peer of c is heard" in self.a.cli("status"), 60, "a warning", 0.2)
 
     def test_a_gateway_that_dies_with_its_peer_is_found_from_the_other_side(self):
         self.lab.gateway_processes = {"b": 2}
@@ -153,15 +154,15 @@ class Doctor(fleet.FleetCase):
         self.expect()
         self.b.kill()
         self.b.kill_gateway(1)
-        _, tunnel = self.expect(("PeerUnreachable", "b"), ("TunnelDegraded", "b"))
-        self.assertIn(f"from a, c at {self.b.address}:7901", tunnel["message"])
+        # Gossip and each gateway notice the loss by timers of their own.
+        self.expect(("PeerUnreachable", "b"), ("TunnelDegraded", "b"), text=f"from a, c at {self.b.address}:7901")
+        clusters.eventually(lambda: "b (stale)" in self.a.cli("get", "services"), 60, "stale endpoints", 0.2)
         explanation = self.a.api("/v1/explain?name=web.shop.svc.slice.local")
         self.assertEqual(explanation["result"], "degraded")
         endpoints, dead = (step for step in explanation["steps"] if step["outcome"] != "ok")
         self.assertIn("at its last report", endpoints["detail"])
         self.assertIn("from gateway 0 to gateway 1 of b", dead["title"])
         self.assertIn(f"allow UDP to {self.b.address}:7901", dead["fix"])
-        self.assertIn("b (stale)", self.a.cli("get", "services"))
 
     def test_a_cluster_with_two_peers(self):
         self.form()

@@ -98,7 +98,7 @@ def test_doctor_and_drain_name_a_total_that_cannot_be_met(three, capfd):
     assert installed.starling("undrain", "eu") == 0
     allow(6, dict.fromkeys(CONTEXTS, 6))
     spreading.wait_for(CONTEXTS, 4, 0, 0)
-    assert "SpreadShort" not in installed.findings("us")
+    eventually(lambda: "SpreadShort" not in installed.findings("us"), WAIT_SECONDS, "the finding ends", 1)
 
 
 def test_pods_that_find_no_node_start_elsewhere(three):
