@@ -17,11 +17,11 @@ import Testing
       report.cap = cap
       return .init(name, report, isDrained: name == "a")
     }
-    func cures(replicas: Int) -> [String] {
+    func cures(replicas: Int, cap: Int = 1) -> [String] {
       var spread = Spread(DeploymentName(namespace: "shop", name: "web"), replicas: replicas)
       spread.perCluster = 0...2
       let shares = SpreadShares(
-        spread, members: [member("a", cap: 6), member("b", cap: 1), member("c", cap: 6)])
+        spread, members: [member("a", cap: 6), member("b", cap: cap), member("c", cap: 6)])
       return Explanation(
         spread: "shop/web", among: [SpreadStatus(slice: "blue", shares, hold: shares.hold)]
       )
@@ -30,6 +30,8 @@ import Testing
     #expect(cures(replicas: 3) == ["", ""])
     #expect(cures(replicas: 5).first?.contains("deployment web starling.dev/spread-max=3.") == true)
     #expect(cures(replicas: 5).last == "Raise perCluster.max in the entry.")
+    let both = cures(replicas: 5, cap: 2).first ?? ""
+    #expect(both.contains("spread-max=3.") && both.contains("Raise perCluster.max"))
   }
 
   @Test func podsThatAreStartingAreNoFinding() {

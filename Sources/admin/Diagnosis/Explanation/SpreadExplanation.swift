@@ -64,10 +64,12 @@ extension Explanation {
       return ("perCluster.max limits it", "Raise perCluster.max in the entry.")
     }
     let wanted = limit + max(1, spread.replicas - shares.total)
+    let isAtMaximum = limit == spread.perCluster.upperBound
     return (
-      "its cap limits it",
+      isAtMaximum ? "its cap and perCluster.max limit it" : "its cap limits it",
       "In \(member.cluster): kubectl -n \(spread.deployment.namespace) annotate --overwrite deployment "
         + "\(spread.deployment.name) \(Spread.consent)=\(wanted). An HPA's annotation and maxReplicas count too."
+        + (isAtMaximum ? " Raise perCluster.max in the entry as well." : "")
     )
   }
 
