@@ -83,6 +83,25 @@ class Drain(unittest.TestCase):
             self.assertEqual(clients.failures, [])
             self.assertGreater(len(clients.answers), 100)
 
+    def test_a_drain_does_not_count_on_a_cluster_that_is_down(self):
+        with clusters.Lab() as lab:
+            story = demo.Demo(lab, lambda text: None)
+            story.form_cluster_set()
+            story.push_slice()
+            a, _, c = lab.clusters.values()
+            c.export("shop", "web", 8080, [c.workload("shop")[1]], demo.SLICE)
+            clusters.eventually(lambda: len(a.resolve("shop", demo.NAME)[1]) == 2, 20, "both clusters' endpoints")
+            self.assertNotIn("!", a.cli("drain", "b", "--yes"))
+            a.cli("undrain", "b", "--yes")
+
+            c.kill()
+            clusters.eventually(
+                lambda: any((one["cluster"], one["state"]) == ("c", "dead") for one in a.api("/v1/members")), 60,
+                "c is down", 0.2)
+            text = a.cli("drain", "b", "--yes")
+            self.assertIn("clusters that are down, and may not take over: c\n", text)
+            self.assertIn("shop/web has no endpoint in another cluster", text)
+
     def drained_and_back(self, lab, clients):
         def both(moment):
             return {"hello from cluster b", "hello from cluster c"} <= set(clients.since(moment))

@@ -154,6 +154,30 @@ import Testing
     #expect(shortages(after: member("a"), member("c", cap: 1)) == [])
   }
 
+  @Test func aDrainPromisesReplicasOnlyWhereTheyCanStart() throws {
+    func drain(_ others: SpreadShares.Member..., down: Set<String> = []) throws -> SpreadDrain {
+      var table = registers()
+      let entry = try manifest(["deployment": "shop/web", "replicas": 7])
+      table.apply(try SlicePlan(applying: entry, to: table).writes)
+      table.apply(
+        ([member("a", running: 3)] + others).map {
+          .init(
+            scope: .slice("blue"), path: "slice/blue/replicas/\($0.cluster)/shop/web",
+            value: $0.report?.register)
+        })
+      return try #require(
+        SpreadDrain.all(of: "a", ClustersetView(table), in: table, down: down).first)
+    }
+    let (roomy, closed) = (member("b", running: 2), member("c", cap: 0))
+    #expect(try drain(roomy, closed).isMoving)
+    #expect(try drain(roomy, closed).room == 7)
+    #expect(try !drain(roomy, closed, down: ["b"]).isMoving)
+    #expect(try drain(roomy, closed, down: ["b"]).room == 0)
+    #expect(try !drain(member("b", cap: 2, running: 2), closed).isMoving)
+    #expect(try !drain(member("b", .noConsent, running: 4), closed).isMoving)
+    #expect(try drain(closed).isMoving)
+  }
+
   @Test func aHoldNamesItsCauseAndShowsTheCountsAsShares() {
     func status(_ shares: SpreadShares) -> SpreadStatus {
       SpreadStatus(slice: "blue", shares, hold: shares.hold)

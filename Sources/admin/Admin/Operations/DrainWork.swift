@@ -14,11 +14,15 @@ extension AdminSession {
   ) async throws {
     var end: UInt64 = 0
     try await changeAdmission("\(isDrained ? "drain" : "undrain") cluster \(cluster)", request) {
-      snapshot in
+      snapshot, client in
+      // The warnings are advice, and a drain is often urgent: it goes on without the list.
+      let members = (try? await client.get("/v1/members", as: [APIMember].self)) ?? []
+      let heard = members.filter { $0.state != .dead && $0.state != .left }
+      let down = Set(members.map(\.cluster)).subtracting(heard.map(\.cluster))
       func plan() throws -> DrainPlan {
         try DrainPlan(
           cluster, isDrained, snapshot,
-          period: now.milliseconds..<now.milliseconds + UInt64(period.milliseconds))
+          period: now.milliseconds..<now.milliseconds + UInt64(period.milliseconds), down: down)
       }
       var chosen = try plan()
       if chosen.write == nil {
@@ -46,7 +50,7 @@ extension AdminSession {
     async throws
   {
     try ArgumentRules.check(labels: labels.filter { !$0.value.isEmpty })
-    try await changeAdmission("label cluster \(cluster)", request) { snapshot in
+    try await changeAdmission("label cluster \(cluster)", request) { snapshot, _ in
       var fields = try snapshot.admission(of: cluster)
       var all = try ClusterAdmission(.map(fields: fields)).labels
       // An invalid label that an earlier release stored can be removed.
@@ -59,11 +63,12 @@ extension AdminSession {
   }
 
   private func changeAdmission(
-    _ message: String, _ request: ChangeRequest, _ plan: (RegisterSnapshot) throws -> RegisterWrite?
+    _ message: String, _ request: ChangeRequest,
+    _ plan: (RegisterSnapshot, PeerClient) async throws -> RegisterWrite?
   ) async throws {
     try await withPeer { client in
       let state = try await signingState(client)
-      guard let write = try plan(state.snapshot) else { return }
+      guard let write = try await plan(state.snapshot, client) else { return }
       let key = try signingKey()
       let choice = try state.choice(
         for: key.publicKey, needs: [.hold(.admit)], under: request.under, now: now)
@@ -104,6 +109,8 @@ public struct DrainPlan: Hashable, Sendable {
   public var orphans: [String]
   /// The services with a moving spread in their namespace. The state does not say which Deployment serves a name.
   private var awaitingReplicas: Set<String> = []
+  /// The other members of the cluster's slices that are down, ascending. Their endpoints and room do not count.
+  private var absent: [String] = []
   /// The spreads with replicas in the cluster, ascending.
   public var spreads: [SpreadDrain] = []
   /// The end of the drain, in milliseconds since 1970; 0: at once.
@@ -111,7 +118,7 @@ public struct DrainPlan: Hashable, Sendable {
 
   public init(
     _ cluster: String, _ isDrained: Bool, _ snapshot: RegisterSnapshot,
-    period: Range<UInt64> = 0..<0
+    period: Range<UInt64> = 0..<0, down: Set<String> = []
   ) throws(AdminError) {
     self.cluster = cluster
     self.isDrained = isDrained
@@ -131,8 +138,10 @@ public struct DrainPlan: Hashable, Sendable {
     write = RegisterWrite(path: SlicePath.cluster(cluster).text, value: .map(fields: fields))
     guard isDrained else { return }
     let view = ClustersetView(snapshot.table)
-    orphans = Self.orphans(cluster, view)
-    spreads = SpreadDrain.all(of: cluster, view, in: snapshot.table)
+    let others = view.slices(of: cluster).flatMap { $0.members.map(\.cluster) }
+    absent = down.intersection(others).subtracting(view.drained.union([cluster])).sorted()
+    orphans = Self.orphans(cluster, view, down: down)
+    spreads = SpreadDrain.all(of: cluster, view, in: snapshot.table, down: down)
     for slice in view.slices(of: cluster) {
       let moving = spreads.filter { $0.slice == slice.name && $0.isMoving }
       let namespaces = Set(moving.map(\.deployment.namespace))
@@ -143,8 +152,10 @@ public struct DrainPlan: Hashable, Sendable {
   }
 
   /// Services of which no other cluster in use has a ready endpoint.
-  private static func orphans(_ cluster: String, _ view: ClustersetView) -> [String] {
-    let out = view.drained.union([cluster])
+  private static func orphans(_ cluster: String, _ view: ClustersetView, down: Set<String>)
+    -> [String]
+  {
+    let out = view.drained.union(down).union([cluster])
     return view.slices.values.flatMap { slice in
       slice.services.filter { service in
         let serving = service.exports.filter {
@@ -162,6 +173,10 @@ public struct DrainPlan: Hashable, Sendable {
     let state = isDrained ? "drained" : "no longer drained"
     var out: TerminalText =
       write == nil ? "" : "\(style(.warning, "~ cluster/\(cluster): \(state)"))\n"
+    if !absent.isEmpty {
+      let names = absent.prefix(Self.shownOrphans).joined(separator: ", ")
+      out += "\(style(.warning, "! clusters that are down, and may not take over: \(names)"))\n"
+    }
     for name in orphans.prefix(Self.shownOrphans) {
       let unless = awaitingReplicas.contains(name) ? ", unless a spread starts one in time" : ""
       let line = style(
