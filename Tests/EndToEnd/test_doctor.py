@@ -16,11 +16,11 @@ class Doctor(fleet.FleetCase):
         self.assertEqual(done.returncode, 1 if "error" in severities else 7 if severities else 0)
         return findings
 
-    def expect(self, *wanted, text=""):
-        """Waits for exactly these pairs of code and cluster, and for the text. Returns their findings."""
+    def expect(self, *wanted):
+        """Waits for exactly these pairs of code and cluster, and returns their findings."""
         def match():
             findings = self.findings()
-            if {(finding["code"], finding["cluster"]) for finding in findings} != set(wanted) or text not in str(findings):
+            if {(finding["code"], finding["cluster"]) for finding in findings} != set(wanted):
                 raise RuntimeError(findings)
             return [findings]
         return clusters.eventually(match, 60, wanted)[0]
@@ -124,10 +124,10 @@ class Doctor(fleet.FleetCase):
         self.cure("ClockOffset", "a", lambda: wrong.set(0))
 
     def test_the_cure_for_a_silent_peer_fits_the_evidence(self):
-        def wait(evidence, command):
+        def wait(evidence, command, witnesses=""):
             def match():
                 found = [one for one in self.findings() if one["code"] == "PeerUnreachable"]
-                if len(found) != 1 or not re.search(evidence, found[0]["message"]):
+                if len(found) != 1 or evidence not in found[0]["message"] or not re.search(witnesses, found[0]["message"]):
                     raise RuntimeError(found)
                 if found[0]["command"].split()[:2] != command.split():
                     raise RuntimeError(found)
@@ -144,8 +144,8 @@ class Doctor(fleet.FleetCase):
         self.c.kill()
         wait(f"{self.c.address}:7946 refuses connections", "systemctl start")
         self.c.node.ip("link set eth0 down")
-        wait(f"{self.c.address}:7946 does not answer", "systemctl status")
-        wait(r"[ab] last heard \w+ \d+ (s|min) ago.*no tunnel from a, b answers", "systemctl status")
+        wait(f"{self.c.address}:7946 does not answer", "systemctl status",
+             r"[ab] last heard \w+ \d+ (s|min) ago.*no tunnel from a, b answers")
         clusters.eventually(lambda: "No peer of c is heard" in self.a.cli("status"), 60, "a warning", 0.2)
 
     def test_a_gateway_that_dies_with_its_peer_is_found_from_the_other_side(self):
@@ -154,8 +154,12 @@ class Doctor(fleet.FleetCase):
         self.expect()
         self.b.kill()
         self.b.kill_gateway(1)
+
         # Gossip and each gateway notice the loss by timers of their own.
-        self.expect(("PeerUnreachable", "b"), ("TunnelDegraded", "b"), text=f"from a, c at {self.b.address}:7901")
+        def witnessed():
+            _, tunnel = self.expect(("PeerUnreachable", "b"), ("TunnelDegraded", "b"))
+            return f"from a, c at {self.b.address}:7901" in tunnel["message"]
+        clusters.eventually(witnessed, 60, "both witnesses in the tunnel's finding")
         clusters.eventually(lambda: "b (stale)" in self.a.cli("get", "services"), 60, "stale endpoints", 0.2)
         explanation = self.a.api("/v1/explain?name=web.shop.svc.slice.local")
         self.assertEqual(explanation["result"], "degraded")
