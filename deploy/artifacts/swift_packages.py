@@ -1,6 +1,7 @@
 """The Swift packages of Package.resolved, and the C libraries that they carry copies of."""
 
 import json
+import os
 import pathlib
 import re
 from collections.abc import Set
@@ -10,7 +11,11 @@ from .commands import ROOT, Failure
 from .component import Component
 
 RESOLVED = ROOT / "Package.resolved"
-CHECKOUTS = ROOT / ".build" / "checkouts"
+# Each build folder has its own checkouts. Those beside the programs come first, since the others can be outdated.
+_PLACES = [
+    pathlib.Path(os.environ.get("STARLING_BIN") or ROOT / ".build" / "release").resolve().parent.parent,
+    ROOT / ".build", ROOT / ".build-quick"]
+CHECKOUTS = next((place for place in _PLACES if any(place.glob("checkouts/*"))), ROOT / ".build") / "checkouts"
 LEGAL = re.compile(r"(LICEN[CS]E|NOTICE|COPYING)(\.\w+)?", re.IGNORECASE)
 # Copies are found without this table. It adds the library's own name, its repository, and where its version stands.
 BORINGSSL = ("boringssl", "google/boringssl", "hash.txt", r"at revision (\w+)")
