@@ -12,11 +12,17 @@ import tarfile
 import pytest
 
 from artifacts import distribution, image_layout, ipsec_mb, linked, notices, swift_packages
-from lab import built_images, clusters, namespaces
+from lab import built_images, clusters, namespaces, needs
 
 NAMES = ["starling", "starling-node"]
 NOTICES = f"usr/share/doc/starling/{notices.NAME}"
 Files = dict[str, bytes]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def tools() -> None:
+    needs.programs("clang", "swiftc", "nm", "zstd")
+    needs.success("read licenses", "dpkg-query", "--status", "icu-devtools", "libyaml-0-2")
 
 
 def files_of(archive: bytes) -> Files:
@@ -42,9 +48,12 @@ def unpack(path: pathlib.Path) -> Files:
 
 
 @pytest.fixture(scope="module")
-def images() -> dict[str, Files]:
-    if reason := namespaces.supported():
-        pytest.skip(f"images are checked in namespaces: {reason}")
+def images(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Files]:
+    namespaces.require()
+    needs.programs("mmdebstrap")
+    needs.other_users()
+    folder = tmp_path_factory.mktemp("download")
+    needs.success("download packages", "env", f"--chdir={folder}", "apt-get", "-qq", "download", "netbase")
     return {name: unpack(built_images.archives() / f"{name}.tar") for name in NAMES}
 
 

@@ -15,7 +15,7 @@ import sys
 import tarfile
 import tempfile
 
-from . import image_layout, image_packages, ipsec_mb, notices
+from . import image_layout, image_packages, ipsec_mb, notices, signing
 from .commands import ROOT, Failure, run
 
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
@@ -90,8 +90,8 @@ def binaries() -> pathlib.Path:
     return pathlib.Path(os.environ.get("STARLING_BIN") or ROOT / ".build" / "release").resolve()
 
 
-def commit():
-    """Its name, with a mark where the tree has changes, and its time."""
+def commit(default_time: str = "") -> tuple[str, int]:
+    """Its name, with a mark where the tree has changes, and its time. `default_time` is for a tree without git."""
     git = ["git", "-C", ROOT]
     try:
         name = run(git + ["rev-parse", "HEAD"], "git").strip()
@@ -99,7 +99,7 @@ def commit():
             name += "-dirty"
         time = run(git + ["log", "-1", "--format=%ct"], "git").strip()
     except Failure:
-        name, time = "unknown", os.environ.get("SOURCE_DATE_EPOCH", "")
+        name, time = "unknown", os.environ.get("SOURCE_DATE_EPOCH", default_time)
         if not time:
             raise Failure("this is not a git clone: set SOURCE_DATE_EPOCH to the release's time")
     return name, int(os.environ.get("SOURCE_DATE_EPOCH", time))
@@ -123,6 +123,9 @@ def base(image, suite, mirror, folder, epoch):
     archive = folder / "packages.tar"
     command = ["mmdebstrap", "--variant=extract", f"--include={','.join(image.packages + image_packages.SYSTEM)}",
                "--setup-hook=/usr/share/mmdebstrap/hooks/merged-usr/setup00.sh"]
+    # mmdebstrap(1) takes only `main` by default, and Ubuntu has libipsec-mb in `universe`.
+    if platform.freedesktop_os_release().get("ID") == "ubuntu":
+        command.append("--components=main,universe")
     command += [f"--dpkgopt=path-exclude={path}" for path in LEFT_OUT]
     # The folder of a package's license can be a link to that of another package. The last rule that matches counts.
     command += ["--dpkgopt=path-include=/usr/share/doc/*", "--dpkgopt=path-exclude=/usr/share/doc/*/*"]
@@ -396,7 +399,7 @@ def main():
         "the same digests again years later")
     parser.add_argument("--suite", help="of the distribution; default: this machine's, which the "
                         "programs are linked with")
-    parser.add_argument("--fast", action="store_true", help="the same files in larger archives, for tests")
+    parser.add_argument("--fast", action="store_true", help="for trials and tests: the quick build, in larger archives")
     parser.add_argument("--json", action="store_true", help="one JSON object a line")
     options = parser.parse_args()
     try:
@@ -410,13 +413,16 @@ def main():
         options.tag = options.tag or release
         if not re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}", options.tag):
             raise Failure(f"--tag: '{options.tag}' is not a tag of an image")
-        revision, epoch = commit()
+        revision, epoch = commit(default_time="0")
         labels = {
             "version": release, "revision": revision, "created": rfc3339(epoch),
             "licenses": "Apache-2.0", "vendor": "Starling",
         }
         with concurrent.futures.ThreadPoolExecutor() as pool:
             built = list(pool.map(lambda image: build(image, options, epoch, labels), IMAGES))
+        # `starling install --from` checks the archives against it.
+        (options.out / signing.SUMS).write_text(
+            "".join(f"{made['archive']}  {pathlib.Path(made['file']).name}\n" for made in built))
         for made in built:
             if options.json:
                 print(json.dumps(made), flush=True)
