@@ -31,6 +31,7 @@ from artifacts import (
 )
 from artifacts.commands import ROOT, Failure
 from artifacts.component import Component
+from lab import needs
 
 EPOCH = 1_700_000_000
 # Calls each library that it is linked with.
@@ -43,8 +44,10 @@ int main(void) { return !(LZ4_versionNumber() + sodium_library_version_major() +
 @pytest.fixture(scope="module")
 def small_programs(tmp_path_factory: pytest.TempPathFactory) -> pathlib.Path:
     """Linked as the real ones are, and packed much sooner."""
+    needs.programs("clang", "swiftc", "nm", "openssl", "pkg-config")
     folder = tmp_path_factory.mktemp("programs")
-    libraries = ["-llz4", "-lsodium", "-lcrypto"]
+    openssl = subprocess.check_output(["pkg-config", "--static", "--libs", "libcrypto"], text=True).split()
+    libraries = ["-llz4", "-lsodium", *openssl]
     for name, source, flags in [
         ("starling", PROGRAM, libraries), ("starling-static", PROGRAM, ["-static", *libraries]),
         ("starling-node", "int main(void) {}", ["-static"]),
@@ -272,6 +275,7 @@ def new_key(algorithm: str = "ed25519") -> bytes:
 
 @pytest.fixture
 def clone(tmp_path: pathlib.Path) -> Clone:
+    needs.programs("git", "minisign", "openssl")
     return Clone(tmp_path)
 
 
