@@ -4,8 +4,9 @@ Reads the documents, and comments and texts in the code."""
 
 import pathlib
 import re
-import subprocess
 import sys
+
+import tree
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 SELF = {"docs/glossary.md", "Tests/words.py"}
@@ -49,10 +50,7 @@ def text(path, line):
 
 def findings():
     """Yields (file, line number, phrase, what to write)."""
-    names = subprocess.run(
-        ["git", "ls-files", "--cached", "--others", "--exclude-standard"], cwd=ROOT, check=True,
-        capture_output=True, text=True).stdout.splitlines()
-    for name in names:
+    for name in tree.files():
         path = ROOT / name
         if path.suffix not in {".md", ".swift", ".py", ".yaml"} or name in SELF or "Generated" in name:
             continue
