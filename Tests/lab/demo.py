@@ -5,6 +5,7 @@ import base64
 import json
 import os
 import pathlib
+import shlex
 import sys
 import threading
 import time
@@ -14,6 +15,8 @@ from . import clusters, namespaces
 WEB = pathlib.Path(__file__).with_name("web.py")
 SLICE = "blue"
 NAME = "web.shop.svc.slice.local"
+# PROC_USER_INIT_INO of Linux, include/linux/proc_ns.h.
+INITIAL_USER_NAMESPACE = f"user:[{0xEFFFFFFD}]"
 
 
 def manifest(members, ttl="2s"):
@@ -62,7 +65,7 @@ class Demo:
 
     def join_all(self):
         lab = self.lab
-        lab.cli("init", "--name", "demo", "--out", lab.directory / "admin")
+        lab.init("demo")
         self.step("an admin made a ClusterSet with one root key, on no cluster at all")
         seeds = []
         for name in self.names:
@@ -226,15 +229,16 @@ def signed_bytes(path):
 def look_around(lab):
     print("\nIt keeps running. To look around:\n")
     print(f"  export STARLING_CONFIG={lab.directory}/admin/config.yaml")
-    print(f"  export STARLING_PASSPHRASE_FILE={lab.passphrase}")
     first = lab.clusters["a"]
-    starling = clusters.binaries() / "starling"
+    starling = shlex.quote(str(clusters.binaries() / "starling"))
     for command in ("status", "members", "get slices", f"explain {NAME}", "log"):
         print(f"  {starling} {command} --peer unix://{first.socket}")
     if lab.isolated:
         host, _, server = first.workloads["shop"]
-        print(f"  ip netns exec {host.name} python3 -c 'import socket; ...'   # DNS at {server}")
-    print("\nTo end it: Ctrl-C")
+        is_nested = os.readlink("/proc/self/ns/user") != INITIAL_USER_NAMESPACE
+        enter = f"nsenter --target {os.getpid()} --user --mount --preserve-credentials " if is_nested else ""
+        print(f"  {enter}ip netns exec {host.name} python3 -c 'import socket; ...'   # DNS at {server}")
+    print("\nTo end it: Ctrl-C", flush=True)
 
 
 def main():
@@ -249,6 +253,7 @@ def main():
     reason = namespaces.supported()
     if reason:
         say(f"no namespaces here ({reason}): the control plane runs on loopback, without traffic")
+    clusters.poll_precisely()
     failed = None
     with clusters.Lab(isolated=reason is None) as lab:
         demo = Demo(lab, say)

@@ -98,6 +98,7 @@ def main() -> int:
     try:
         with contextlib.ExitStack() as stack:
             machine.require()
+            say("This machine can run clusters.")
             programs.build_starling()
             timeline = Timeline(say)
             say(f"{'total':>9} {'step':>9}")

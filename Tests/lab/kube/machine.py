@@ -3,6 +3,7 @@
 import functools
 import os
 import pathlib
+import platform
 import shutil
 import sys
 import tempfile
@@ -36,6 +37,8 @@ def obstacle() -> str | None:
     reason: str | None = namespaces.supported()
     if reason:
         return reason
+    if platform.machine() != "x86_64":
+        return f"conda-forge has no CoreDNS for {platform.machine()}"
     found = [] if shutil.which("micromamba") else [programs.NO_MICROMAMBA]
     found += [f"{tool} is not installed" for tool in TOOLS if not shutil.which(tool)]
     found += [f"the cgroup controller {name} is missing" for name in sorted(cgroups.missing())]

@@ -9,7 +9,7 @@ import pathlib
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from .shell import LabError, run
 
@@ -26,6 +26,10 @@ NO_MICROMAMBA = "micromamba is not on the PATH; it downloads Kubernetes and Helm
 def cached(name: str, recipe: object, make: Callable[[pathlib.Path], None]) -> pathlib.Path:
     """The folder that `make` filled. It runs again if the recipe changes, and in one process at a time."""
     folder = CACHE / f"{name}-{hashlib.sha256(repr(recipe).encode()).hexdigest()[:8]}"
+    if (folder / "complete").exists():
+        return folder
+    if not os.access(next(path for path in folder.parents if path.exists()), os.W_OK):
+        raise LabError(f"{CACHE} is not writable")
     CACHE.mkdir(parents=True, exist_ok=True)
     with open(CACHE / f"{name}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -74,11 +78,13 @@ def debian() -> pathlib.Path:
     return cached("debian", DEBIAN, make)
 
 
-def build_starling() -> None:
-    """Builds the programs of the images as the tests do, and sets STARLING_BIN, unless it is set."""
+def build_starling(names: Sequence[str] = ("starling", "starling-node", "starling-cni")) -> None:
+    """Builds the programs as the tests do, and sets STARLING_BIN, unless it is set."""
     if not os.environ.get("STARLING_BIN"):
-        done = subprocess.run([ROOT / "deploy" / "build", "--debug", "starling", "starling-node", "starling-cni"],
-                              stdout=subprocess.PIPE, text=True)
+        done = subprocess.run([ROOT / "deploy" / "build", "--debug", *names], stdout=subprocess.PIPE, text=True)
         if done.returncode:
             raise LabError("the programs were not built")
         os.environ["STARLING_BIN"] = done.stdout.splitlines()[-1]
+    folder = pathlib.Path(os.environ["STARLING_BIN"])
+    if missing := [name for name in names if not os.access(folder / name, os.X_OK)]:
+        raise LabError(f"STARLING_BIN: {folder} lacks {', '.join(missing)}; without the variable they are built")
