@@ -9,6 +9,7 @@ from xml.etree import ElementTree
 
 ALLOWED = pathlib.Path(__file__).with_name("allowed-skips.txt")
 MESSAGE_LIMIT = 600
+NAMES_LIMIT = 20
 
 
 def allowed_skips(path: pathlib.Path) -> dict[str, str]:
@@ -23,6 +24,14 @@ def allowed_skips(path: pathlib.Path) -> dict[str, str]:
     return found
 
 
+def shortened(names: list[str]) -> list[str]:
+    """Many tests are named by their files or suites. The reports have each name."""
+    if len(names) <= NAMES_LIMIT:
+        return names
+    counts = collections.Counter(name.partition("[")[0].rpartition(".")[0] for name in names)
+    return [f"{suite} ({count})" for suite, count in counts.items()]
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--strict", action="store_true", help="a skipped test fails, unless the list names it")
@@ -32,6 +41,7 @@ def main() -> int:
     allowed = allowed_skips(options.allowed)
     passed, failed = 0, []
     skipped: dict[str, list[str]] = collections.defaultdict(list)
+    known: dict[str, list[str]] = collections.defaultdict(list)
     for report in options.reports:
         try:
             cases = list(ElementTree.parse(report).iter("testcase"))
@@ -45,6 +55,8 @@ def main() -> int:
                 failed.append(f"{name}: {message}" if message else name)
             elif skip is None:
                 passed += 1
+            elif skip.get("type") == "pytest.xfail":
+                known[skip.get("message", "")].append(name)
             else:
                 listed = next((why for pattern, why in allowed.items() if fnmatch.fnmatchcase(name, pattern)), None)
                 reason = listed or skip.get("message") or skip.text or "no reason is given"
@@ -53,10 +65,13 @@ def main() -> int:
                 else:
                     skipped[reason].append(name)
     for reason, names in skipped.items():
-        print(f"left out: {reason}", *names, sep="\n  ")
+        print(f"left out: {reason}", *shortened(names), sep="\n  ")
+    for reason, names in known.items():
+        print(f"known fault: {reason}", *names, sep="\n  ")
     for name in failed:
         print(f"FAILED {name}")
-    print(f"{passed} passed, {len(failed)} failed, {sum(map(len, skipped.values()))} skipped")
+    expected = f", {sum(map(len, known.values()))} failed as expected" if known else ""
+    print(f"{passed} passed, {len(failed)} failed, {sum(map(len, skipped.values()))} skipped{expected}")
     return 1 if failed or not passed else 0
 
 

@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+from artifacts import swift_packages
 from lab.kube.programs import ROOT
 
 REPORT = """<testsuites><testsuite>
@@ -55,8 +56,19 @@ def test_a_failure_is_named_with_its_message(tmp_path):
 
 
 def test_no_dependency_needs_a_newer_swift_than_the_package():
-    manifests = list((ROOT / ".build/checkouts").glob("*/Package.swift"))
+    manifests = list(swift_packages.CHECKOUTS.glob("*/Package.swift"))
     assert max(map(tools_version, manifests)) <= tools_version(ROOT / "Package.swift")
+
+
+@pytest.mark.parametrize("package", ["swift-crypto", "Yams"])
+def test_packages_whose_private_parts_we_use_are_pinned(package):
+    assert f'/{package}", exact: ' in (ROOT / "Package.swift").read_text()
+
+
+def test_the_files_that_linters_leave_out_exist():
+    """Else a new file of that name would be left out too."""
+    names = [line for line in (ROOT / "Tests/unchecked.txt").read_text().splitlines() if not line.startswith("#")]
+    assert [name for name in names if not (ROOT / name).is_file()] == []
 
 
 @pytest.mark.parametrize(("version", "is_enough"), [("6.1.2", False), ("6.2", False), ("6.3", True), ("10.0.1", True)])
@@ -79,7 +91,7 @@ def test_cluster_tests_say_what_a_machine_lacks(tmp_path):
     assert "this machine cannot run clusters: " in done.stdout
 
 
-@pytest.mark.parametrize("name", ["build", "demo", "lab", "lint", "prepare", "sync-chart", "test"])
+@pytest.mark.parametrize("name", ["build", "demo", "lab", "lint", "older-programs", "prepare", "sync-chart", "test"])
 def test_a_script_explains_itself_and_refuses_an_unknown_option(name):
     def run(option):
         return subprocess.run([ROOT / "deploy" / name, option], capture_output=True, text=True, timeout=120)

@@ -1,0 +1,1 @@
+"""What `deploy/test` runs, in which order, and what it prints."""
