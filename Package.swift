@@ -64,6 +64,13 @@ let nodeExecutable: [LinkerSetting] =
 let optimised: [SwiftSetting] =
   isCoresAlone ? [] : [.unsafeFlags(["-O"], .when(configuration: .debug))]
 
+/// The quick build of `deploy/build` has no index. SwiftPM fails without one of the test targets, in which it looks
+/// for XCTest's classes (its `TestDiscoveryCommand`), so these write theirs to the given place.
+let indexed: [SwiftSetting] =
+  ProcessInfo.processInfo.environment["STARLING_TEST_INDEX"].map {
+    [.unsafeFlags(["-index-store-path", $0, "-index-ignore-system-modules"])]
+  } ?? []
+
 /// The folders of `Sources`, with their targets. docs/architecture.md describes both.
 let folders: [String: Set<String>] = [
   "agreement": [
@@ -109,7 +116,7 @@ func tests(
   .testTarget(
     name: "\(name)Tests", dependencies: [.byName(name: name)] + dependencies,
     resources: resources,
-    swiftSettings: settings + (computes ? optimised : [.unsafeFlags(["-Onone"])]))
+    swiftSettings: settings + indexed + (computes ? optimised : [.unsafeFlags(["-Onone"])]))
 }
 
 let package = Package(
@@ -355,7 +362,7 @@ let package = Package(
         "Base", "Identity", "Membership", "Peer", "Replication", "SetReconciliation", "Simulator",
         "Wire",
         .product(name: "ArgumentParser", package: "swift-argument-parser"),
-      ], path: "Simulations", exclude: ["README.md", "Simulator", "Mutants"],
+      ], path: "Simulations", exclude: ["README.md", "failed-seeds.txt", "Simulator", "Mutants"],
       sources: ["starling-sim", "Scenarios"], swiftSettings: settings, linkerSettings: executable),
     // Hostile input for every decoder (`deploy/fuzz`), and how fast the state is.
     .target(name: "CSteps", path: "Tests/FuzzSteps"),
