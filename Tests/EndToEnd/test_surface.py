@@ -35,6 +35,11 @@ def test_resources_and_chart_values_stay():
     assert_none_gone(promised(OF_RESOURCES) - surface_resources.lines(surface.ROOT / "deploy"))
 
 
+def test_no_name_of_a_type_or_module_counts_as_a_metric():
+    assert not promised(("metric",)) & {f"metric {name}" for name in surface_programs.not_metrics()}
+
+
+@pytest.mark.full
 def test_routes_json_exit_statuses_and_metrics_stay(program_lines):
     if reason := namespaces.supported():
         pytest.skip(f"no fleet without namespaces: {reason}")

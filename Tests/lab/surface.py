@@ -11,7 +11,7 @@ from . import clusters, stored, surface_fleet, surface_programs, surface_resourc
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # A line is recorded only if each of these fleets shows it, so that none depends on chance.
 FLEETS = 3
-READS = 2
+REST_DEADLINE = 300
 
 
 def read(path: pathlib.Path) -> set[str]:
@@ -25,14 +25,22 @@ def promised(release: pathlib.Path) -> set[str]:
     return read(release / "surface.txt") - (read(gone) if gone.exists() else set())
 
 
-def fleet_lines() -> set[str]:
+def fleet_lines(wanted: set[str]) -> set[str]:
+    """The lines of a fleet at rest, however long a busy machine takes to get there.
+
+    It is at rest once two readings in a row are equal, and have all that is `wanted` of a reading."""
     with contextlib.closing(clusters.Lab()) as lab:
         fleet = surface_fleet.Fleet(lab)
         fleet.form()
         formed = set(fleet.lines)
-        for _ in range(READS):  # Only the last counts: the first sees a fleet that still measures.
-            fleet.lines = set(formed)
+
+        def is_at_rest() -> bool:
+            before, fleet.lines = fleet.lines, set(formed)
             fleet.read()
+            if missing := sorted(filter(surface_fleet.is_of_reading, wanted - fleet.lines)):
+                raise RuntimeError(f"missing: {missing}")
+            return fleet.lines == before
+        clusters.eventually(is_at_rest, REST_DEADLINE, "the fleet is at rest", 1)
         fleet.change()
         return fleet.lines
 
@@ -46,7 +54,13 @@ def resource_lines(commit: str) -> set[str]:
 
 def main(commit: str) -> None:
     lines = surface_programs.lines() | resource_lines(commit)
-    lines |= set.intersection(*(fleet_lines() for _ in range(FLEETS)))
+    earlier = {line for release in stored.releases() if release.name != commit for line in promised(release)}
+    fleets = [fleet_lines(earlier - lines) for _ in range(FLEETS)]
+    lines |= set.intersection(*fleets)
+    for line in sorted(set.union(*fleets) - lines):
+        print(f"left out, because only some fleets show it: {line}", file=sys.stderr)
+    if earlier - lines:
+        sys.exit("Nothing was recorded, because these lines are gone:\n" + "\n".join(sorted(earlier - lines)))
     target = stored.RELEASES / commit / "surface.txt"
     target.parent.mkdir(exist_ok=True)
     target.write_text("".join(f"{line}\n" for line in sorted(lines)))

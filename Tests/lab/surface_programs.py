@@ -14,8 +14,7 @@ from . import clusters, fields
 
 WITH_HELP = ("starling", "starlingd", "starling-gateway", "starling-node-feed")
 PROGRAMS = (*WITH_HELP, "starling-node")
-# Names of C types and modules, which look like those of metrics.
-NOT_METRICS = {"starling_address", "starling_gateway", "starling_gcm", "starling_node"}
+SOURCES = pathlib.Path(__file__).resolve().parents[2] / "Sources"
 
 
 def run(program: str, *arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
@@ -63,6 +62,12 @@ def manifest_fields(parents: list[str]) -> Iterator[str]:
             yield from manifest_fields([field + step for field in found])
 
 
+def not_metrics() -> set[str]:
+    """Names of C types and modules, which look like those of metrics. Which ones a program has depends on its build."""
+    types = {name for path in SOURCES.rglob("*.h") for name in re.findall(r"struct (starling_\w+)", path.read_text())}
+    return types | {name.replace("-", "_") for name in PROGRAMS}
+
+
 def metric_names(program: pathlib.Path) -> Iterator[str]:
     """Lines of the names among a program's texts: a peer serves many metrics only after their first event."""
     sections = subprocess.run(["readelf", "-SW", program], capture_output=True, text=True, check=True).stdout
@@ -70,7 +75,7 @@ def metric_names(program: pathlib.Path) -> Iterator[str]:
     with program.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
         texts = content[int(start, 16):int(start, 16) + int(size, 16)]
     names = {text.decode() for text in re.findall(rb"starling(?<=\0starling)(?:_[a-z0-9]+)+(?=\0)", texts)}
-    yield from (f"metric {name}" for name in names - NOT_METRICS)
+    yield from (f"metric {name}" for name in names - not_metrics())
 
 
 def lines() -> set[str]:
