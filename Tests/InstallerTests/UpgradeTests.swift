@@ -73,6 +73,25 @@ import Testing
     }
   }
 
+  @Test func theFirstThreeReleasesWorkTogether() {
+    #expect(VersionSkew.allows("0.1.0", "0.3.0") && VersionSkew.allows("0.3.1", "0.1.0"))
+    #expect(VersionSkew.allows("0.4.0", "0.3.0"))
+    #expect(!VersionSkew.allows("0.5.0", "0.3.0") && !VersionSkew.allows("1.1.0", "1.3.0"))
+  }
+
+  @Test func installRecommendsNoUpgradeToAnEarlierRelease() {
+    func fix(_ running: String) -> String? {
+      VersionSkew.installProblem(running: running, own: "0.3.0", context: "eu")?.fix
+    }
+    #expect(fix("0.3.0") == nil)
+    for earlier in ["0.1.0", "0.2.0"] {
+      #expect(fix(earlier)?.hasSuffix("starling upgrade --context eu") == true)
+    }
+    for later in ["0.3.1", "0.10.0", "1.0.0"] {
+      #expect(fix(later) == "This is 0.3.0. Use the starling of that release.")
+    }
+  }
+
   @Test func onlyLastingLossStopsAnUpgrade() {
     var detector = LossDetector(before: [report(.established)])
     #expect(detector.lost(in: [], at: .seconds(0)).isEmpty)

@@ -1,9 +1,32 @@
-/// The rule for which releases work together: those whose minor versions differ by one at most.
+/// The rule for which releases work together.
 public enum VersionSkew {
+  /// The rule in words.
+  public static let rule =
+    "Releases 0.1 to 0.3 work together; others can differ by one minor version."
+
   /// Whether peers of both versions, such as `0.1.0` and `0.2.3`, can be in one ClusterSet and open each other's store.
   public static func allows(_ one: String, _ other: String) -> Bool {
-    let numbers = [one, other].map { $0.split(separator: ".").prefix(2).compactMap { UInt16($0) } }
-    guard numbers.allSatisfy({ $0.count == 2 }) else { return false }
-    return numbers[0][0] == numbers[1][0] && abs(Int(numbers[0][1]) - Int(numbers[1][1])) <= 1
+    guard let a = numbers(one), let b = numbers(other), a[0] == b[0] else { return false }
+    return abs(a[1] - b[1]) <= 1 || (a[0] == 0 && [a[1], b[1]].allSatisfy { 1...3 ~= $0 })
+  }
+
+  /// Returns why `install` of the release `own` leaves a cluster alone; `nil` if the cluster runs that release.
+  public static func installProblem(running: String, own: String, context: String)
+    -> InstallProblem?
+  {
+    guard running != own else { return nil }
+    let isLater = (numbers(own) ?? []).lexicographicallyPrecedes(numbers(running) ?? [])
+    return InstallProblem(
+      "it runs release \(running)",
+      fix: isLater
+        ? "This is \(own). Use the starling of that release."
+        : "Leave this context out, or run: starling upgrade --context \(context)"
+    )
+  }
+
+  /// Returns the major and minor version, and the patch if it is a number.
+  private static func numbers(_ version: String) -> [Int]? {
+    let parts = version.split(separator: ".").prefix(3).map { UInt16($0) }.prefix { $0 != nil }
+    return parts.count < 2 ? nil : parts.map { Int($0 ?? 0) }
   }
 }

@@ -221,9 +221,7 @@ public struct ClusterUpgrade: Sendable {
       throw client.refusal(
         .init(
           "the cluster \(member.cluster) runs \(version), and this is \(StarlingVersion.current)",
-          fix:
-            "Releases in a ClusterSet can differ by one minor version. Upgrade that cluster first, or give --force."
-        ))
+          fix: "\(VersionSkew.rule) Use a release that works with that one, or give --force."))
     }
   }
 }

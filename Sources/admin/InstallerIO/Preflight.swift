@@ -156,12 +156,9 @@ struct Preflight: Sendable {
   }
 
   private func releaseProblem(_ site: Site) -> InstallProblem? {
-    guard let status = site.presence.status, status.clusterSet != nil,
-      status.version != StarlingVersion.current
-    else { return nil }
-    return InstallProblem(
-      "it runs release \(status.version)",
-      fix: "Run: starling upgrade --context \(site.client.context)")
+    guard let status = site.presence.status, status.clusterSet != nil else { return nil }
+    return VersionSkew.installProblem(
+      running: status.version, own: StarlingVersion.current, context: site.client.context)
   }
 
   /// Without a peer of the other clusters, a newcomer would begin a second state of the ClusterSet.

@@ -7,8 +7,8 @@ struct Upgrade: AsyncParsableCommand {
     abstract: "Upgrade Kubernetes clusters to this release, one after the other.",
     discussion: """
       Replaces the node agents, the peers, and then one gateway at a time. If a new Pod cannot run, or the \
-      tunnels to another cluster are lost for 30 s, it restores the previous release and stops. Releases in a \
-      ClusterSet can differ by one minor version. The images come from the registry that the cluster uses now.
+      tunnels to another cluster are lost for 30 s, it restores the previous release and stops. It refuses \
+      a release that cannot work beside those of the other clusters. The images come from the registry that the cluster uses now.
 
       A cluster with one peer then gets a second one, if two nodes can run a peer and your key can admit it. \
       Without such a key the upgrade succeeds with a warning.
