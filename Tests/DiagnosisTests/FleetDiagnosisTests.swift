@@ -1,4 +1,5 @@
 import Diagnosis
+import Slices
 import Testing
 
 @Suite struct FleetDiagnosisTests {
@@ -37,6 +38,17 @@ import Testing
     members[1].version = "0.3.0"
     (members[2].version, members[2].report) = ("0.1.0", nil)
     #expect(found == ["StateDiffers a", "VersionSkew b", "VersionSkew c"])
+  }
+
+  @Test mutating func anUpgradeIsUnfinishedWhileOnePeerOfAClusterLacksIt() {
+    for index in members.indices {
+      members[index].version = "0.3.0"
+      members[index].published = [.current, .current]
+    }
+    #expect(found.isEmpty)
+    members[1].published = [AbilitySet(), AbilitySet()]
+    members[2].report = nil
+    #expect(found == ["PeerUnreachable c", "VersionSkew b"])
   }
 
   @Test mutating func aSlowAnswerIsNotAWrongClock() {

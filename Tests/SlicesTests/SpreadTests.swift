@@ -92,9 +92,10 @@ import Testing
     #expect(notes.filter { $0.hasPrefix("spread") }.map { $0.contains(text) } == [true])
   }
 
-  @Test func thePlanNamesAnOldMemberAndLowCaps() throws {
+  @Test(arguments: ["0.1.0", "0.2.0"])
+  func thePlanNamesAnOldMemberAndLowCaps(version: String) throws {
     var table = registers()
-    let old = ClusterInfo(certificateAuthority: [1], peers: [], version: "0.1.0")
+    let old = ClusterInfo(certificateAuthority: [1], peers: [], version: version)
     table.apply([.init(path: "cluster/c/info", value: old.value)])
     table.apply(
       ["a", "b", "c"].map {
@@ -105,7 +106,7 @@ import Testing
     let notes = try SlicePlan(
       applying: manifest(["deployment": "shop/web", "replicas": 7]), to: table
     ).notes
-    #expect(notes.contains { $0.contains("c runs release 0.1.0") })
+    #expect(notes.contains { $0.contains("c runs release \(version)") })
     #expect(notes.contains { $0.contains("the caps allow 6 of 7") })
   }
 

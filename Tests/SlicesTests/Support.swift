@@ -14,9 +14,11 @@ struct World {
 
   mutating func join(_ cluster: String, ranges: ClusterRanges = ClusterRanges()) {
     set("cluster/\(cluster)", ClusterAdmission().value)
+    let peer = ClusterInfo.Peer(
+      key: PublicKey(words: (0, 0, 0, 1)), addresses: [], abilities: .current)
     set(
       "cluster/\(cluster)/info",
-      ClusterInfo(certificateAuthority: Array(cluster.utf8), peers: [], ranges: ranges).value)
+      ClusterInfo(certificateAuthority: Array(cluster.utf8), peers: [peer], ranges: ranges).value)
   }
 
   mutating func set(_ path: String, _ value: Value?, in scope: Scope = .clusterset) {

@@ -1,4 +1,4 @@
-internal import Slices
+public import Slices
 
 /// Compares the reports of all peers. A path that fails has two ends, and only the comparison shows which one is at fault.
 public struct FleetDiagnosis: Sendable {
@@ -8,6 +8,8 @@ public struct FleetDiagnosis: Sendable {
     /// The short form of its node ID.
     public var node: String
     public var version: String
+    /// The abilities that each peer of its cluster has published.
+    public var published: [AbilitySet] = []
     /// Whether gossip considered it alive when the question ended, so that some peer still reaches it.
     public var isAlive = true
     public var isKubernetes = false
@@ -28,6 +30,8 @@ public struct FleetDiagnosis: Sendable {
     public init(cluster: String, node: String, version: String) {
       (self.cluster, self.node, self.version) = (cluster, node, version)
     }
+
+    var abilities: ClusterAbilities { ClusterAbilities(version: version, peers: published) }
   }
 
   private let members: [Member]
@@ -72,10 +76,10 @@ public struct FleetDiagnosis: Sendable {
     out.removeAll {
       $0.refusedCluster.map { !rebuilt.isDisjoint(with: [$0, first.cluster]) } ?? false
     }
-    if peers.allSatisfy({ $0.report == nil }), first.version == "0.1.0",
+    if peers.allSatisfy({ $0.report == nil }), first.abilities.support(of: .findings) == .absent,
       peers.contains(where: \.isAlive)
     {
-      return [finding(.versionSkew, first, "runs 0.1.0, which reports no findings")]
+      return [finding(.versionSkew, first, "runs \(first.version), which reports no findings")]
     }
     // A sibling knows why the Pod is down, and the other peers when they last heard it.
     let seen = out.firstIndex { $0.code == FindingCode.peerDegraded.rawValue }
@@ -147,12 +151,16 @@ public struct FleetDiagnosis: Sendable {
       to: member.cluster)
   }
 
-  /// The peers of a cluster publish one version.
+  /// The peers of a cluster publish one version, so only their abilities show that they differ.
   private var versions: [Finding] {
     let answering = clusters.values.compactMap { $0.first { $0.report != nil } }
     guard let usual = Self.mode(answering.map(\.version)) else { return [] }
-    return answering.filter { $0.version != usual }.map {
-      finding(.versionSkew, $0, "runs \($0.version); most clusters run \(usual)")
+    return answering.compactMap { member -> Finding? in
+      if member.version != usual {
+        return finding(.versionSkew, member, "runs \(member.version); most clusters run \(usual)")
+      }
+      guard member.abilities.isMixed else { return nil }
+      return finding(.versionSkew, member, "the peers of its cluster run different releases")
     }
   }
 

@@ -40,6 +40,8 @@ public struct Peer: Sendable {
   var networks: [IPPrefix]?
   /// It may have to be written again, after all that this input brings.
   var recordIsDue = false
+  /// Whether the cluster's record has been as this peer wants it, at any time since its start.
+  var wasRecorded = false
   /// The state may admit other peers, or its records of clusters have changed: see `followTrust`.
   var trustIsDue = false
   var recordsChanged = false

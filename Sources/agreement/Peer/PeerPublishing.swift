@@ -25,8 +25,9 @@ extension Peer {
       .filter { !keys.contains($0) && state.grants(of: $0).isEmpty }
       .prefix(max(0, ClusterInfo.peerLimit - keys.count))
     let value = ClusterRecordReconciler.desired(
-      published, own: record, admitted: keys.union(unknown)
+      published, own: record, admitted: keys.union(unknown), wasRecorded: wasRecorded
     ).value
+    defer { if state.value(name.path, scope: name.scope) == value { wasRecorded = true } }
     guard wanted[name] != .some(value) || state.value(name.path, scope: name.scope) != value else {
       return
     }

@@ -29,6 +29,8 @@ public struct APIMember: Codable, Hashable, Sendable {
   public var bootEpoch: UInt64
   public var incarnation: UInt32
   public var version: String?
+  /// The abilities that all peers of its cluster are known to have; `nil` without a record, and from peers before 0.3.0.
+  public var abilities: [String]?
   public var labels: [String: String]
   public var latitude: Double?
   public var longitude: Double?

@@ -2,6 +2,7 @@ public import API
 public import Base
 internal import Identity
 internal import Replication
+internal import Slices
 internal import Wire
 
 /// A token, as `-o json` shows it. Field names are stable.
@@ -263,7 +264,8 @@ extension AdminSession {
   private func releaseMismatch(of token: String, _ client: PeerClient) async -> AdminError? {
     guard let kind = try? JoinToken(token, crypto: .sodium).kind, kind != .bearer,
       let status = try? await client.get("/v1/status", as: APIStatus.self),
-      status.phase == .unjoined, status.version.hasPrefix("0.1.")
+      status.phase == .unjoined,
+      ClusterAbilities(version: status.version).support(of: .sponsoredTokens) == .absent
     else { return nil }
     return AdminError(
       .failed,

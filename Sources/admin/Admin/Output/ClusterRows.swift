@@ -15,6 +15,8 @@ public struct ClusterRow: Codable, Hashable, Sendable {
   public var peers: [APIMember]
   public var slices: [String]
   public var isDrained = false
+  /// The abilities that all of its peers are known to have; `nil` until it has joined.
+  public var abilities: [String]?
 
   public static func rows(
     _ registers: APIRegisters, members: [APIMember], slices: [APISlice]
@@ -37,7 +39,8 @@ public struct ClusterRow: Codable, Hashable, Sendable {
         longitude: admission?.location?.longitude,
         version: peers.compactMap(\.version).first, peers: peers,
         slices: slices.filter { $0.members.contains { $0.cluster == name } }.map(\.name),
-        isDrained: admission?.isDrained ?? false)
+        isDrained: admission?.isDrained ?? false,
+        abilities: ClusterAbilities(record: table.value(SlicePath.clusterInfo(name).text))?.names)
     }
   }
 

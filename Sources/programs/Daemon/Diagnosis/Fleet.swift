@@ -139,6 +139,7 @@ final class Fleet: Sendable {
       member.isKubernetes = record?.namespaces != nil
       if let info = record?.info {
         member.addresses = info.peers.first { $0.key == reply.peer.key }?.addresses ?? []
+        member.published = info.peers.map(\.abilities)
         member.hasClusterCA =
           info.certificateAuthority(of: reply.peer.key) == info.certificateAuthority
       }

@@ -331,6 +331,7 @@ extension APIMember {
       labels: labels, latitude: admission?["location"]?["latitude"]?.string.flatMap(Double.init),
       longitude: admission?["location"]?["longitude"]?.string.flatMap(Double.init))
     lastHeard = peer.membership.lastHeard(admitted.id).map(time)
+    abilities = ClusterAbilities(record: info)?.names
     self.heardAt = heardAt
     relay = peer.relayCluster(of: admitted.id)
   }

@@ -266,7 +266,7 @@ public final class PeerHost: Service, Sendable {
     let ranges = configuration.ranges
     return ClusterInfo(
       certificateAuthority: identity.authority.certificate,
-      peers: [.init(key: identity.key.publicKey, addresses: addresses)],
+      peers: [.init(key: identity.key.publicKey, addresses: addresses, abilities: .current)],
       version: StarlingVersion.current,
       ranges: ClusterRanges(
         pods: ranges.pods, services: ranges.services, nodes: ranges.nodes,

@@ -139,8 +139,14 @@ public struct ClusterInfo: Hashable, Sendable {
     public var addresses: [String]
     /// The CA certificate that vouches for this peer, X.509 DER; empty: the cluster's.
     public var certificateAuthority: [UInt8]
+    /// Empty if it has published none, or a peer of a release before 0.3.0 has written the record since.
+    public var abilities: AbilitySet
 
-    public init(key: PublicKey, addresses: [String], certificateAuthority: [UInt8] = []) {
+    public init(
+      key: PublicKey, addresses: [String], certificateAuthority: [UInt8] = [],
+      abilities: AbilitySet = []
+    ) {
+      self.abilities = abilities
       self.key = key
       self.addresses = addresses
       self.certificateAuthority = certificateAuthority
@@ -178,6 +184,12 @@ public struct ClusterInfo: Hashable, Sendable {
         peer.report("key", "is not a key", allowed: "32 bytes")
       }
     }
+    // Never an error: releases that do not know the field accept the record, and all have to agree on that.
+    if let sets = reader.take("abilities")?.list, sets.count == peers.count {
+      for index in peers.indices {
+        peers[index].abilities = AbilitySet(rawValue: max(0, sets[index].integer ?? 0))
+      }
+    }
     version = reader.string("version") ?? ""
     ranges = ClusterRanges(reading: &reader)
     guard errors.isEmpty else { throw errors.result }
@@ -203,6 +215,9 @@ public struct ClusterInfo: Hashable, Sendable {
           if !peer.certificateAuthority.isEmpty { fields["ca"] = .bytes(peer.certificateAuthority) }
           return .map(fields: fields)
         }))
+    if peers.contains(where: { !$0.abilities.isEmpty }) {
+      writer.put("abilities", Value.list(peers.map { Value.integer($0.abilities.rawValue) }))
+    }
     writer.put("version", .string(version))
     if ranges != ClusterRanges() { writer.put("ranges", ranges.value) }
     return writer.value

@@ -27,9 +27,8 @@ extension PlanBuilder {
     }
     let shares = SpreadShares(spread, members: members)
     let status = SpreadStatus(slice: manifest.name, shares, hold: shares.hold)
-    var out = shares.placed.sorted().filter {
-      source.value(SlicePath.clusterInfo($0).text)?["version"] == "0.1.0"
-    }.map { "\($0) runs release 0.1.0, which cannot scale; all counts stay" }
+    var out = warnings(
+      on: shares.placed.sorted(), without: .spreads, "cannot scale, so that all counts stay")
     out += status.nonMembers.map { "it names \($0), which is not a member" }
     let namespace = spread.deployment.namespace
     let homes = manifest.members.count {

@@ -64,6 +64,7 @@ public struct SlicePlan: Hashable, Sendable {
     builder.put(manifest.exportRules, at: .section(name, .exports))
     builder.put(manifest.traffic, at: .section(name, .traffic))
     builder.putAccess(of: manifest)
+    builder.noteAbilities(for: manifest)
     builder.putSpreads(of: manifest)
     let named =
       manifest.traffic.policies.flatMap(\.clusters)
@@ -174,12 +175,6 @@ struct PlanBuilder<Source: RegisterSource> {
       stale.remove(path.text)
     }
     for path in stale.compactMap(SlicePath.init) { delete(path) }
-    for member in manifest.members
-    where manifest.access.mode != .off
-      && source.value(SlicePath.clusterInfo(member.cluster).text)?["version"] == "0.1.0"
-    {
-      notes.append("\(member.cluster) runs release 0.1.0, which ignores access rules")
-    }
   }
 
   mutating func delete(_ path: SlicePath) {

@@ -91,6 +91,7 @@ public struct SliceRollback: Sendable {
         builder.notes.append("\(member.cluster) stays drained")
       }
     }
+    builder.noteAbilities(for: wanted)
     builder.notes += lostMembers.map { "\($0) is not admitted any more and stays out" }
     return builder.plan(for: name)
   }

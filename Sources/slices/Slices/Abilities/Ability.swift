@@ -1,0 +1,36 @@
+/// Something that not every release can do. Decisions about another member go by its abilities, never by its version.
+///
+/// A new one is a case at the end: peers then publish it, and every earlier release lacks it. The raw value is its bit
+/// in a cluster's record and the case's name appears in JSON, so neither ever changes.
+public enum Ability: Int, CaseIterable, Sendable {
+  /// It reads join tokens that admit through a sponsor.
+  case sponsoredTokens
+  /// It answers the questions of `starling doctor`.
+  case findings
+  case accessRules
+  case exportRules
+  case trafficPolicies
+  case dualStack
+  case ordinaryNames
+  case spreads
+
+  public var name: String { "\(self)" }
+}
+
+/// The abilities of one peer: 63 bits, since a cluster's record has to fit into a datagram.
+///
+/// Bits of later releases mean nothing here, and are written back as they came.
+public struct AbilitySet: OptionSet, Hashable, Sendable {
+  public var rawValue: Int64
+
+  public init(rawValue: Int64) { self.rawValue = rawValue }
+
+  public init(of abilities: [Ability]) {
+    rawValue = abilities.reduce(0) { $0 | Int64(1) << $1.rawValue }
+  }
+
+  /// The abilities of this release.
+  public static let current = AbilitySet(of: Ability.allCases)
+
+  public func has(_ ability: Ability) -> Bool { contains(AbilitySet(of: [ability])) }
+}

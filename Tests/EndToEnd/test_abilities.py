@@ -1,0 +1,107 @@
+"""Members publish their abilities, also beside older releases and with a sibling that runs one.
+
+STARLING_OLD_BIN names the folders of older releases' programs, separated by commas."""
+
+import contextlib
+import json
+import os
+import signal
+import unittest.mock
+
+import pytest
+
+from lab import clusters, demo
+
+OLD = [folder for folder in os.environ.get("STARLING_OLD_BIN", "").split(",") if folder]
+DEADLINE = 60
+GUESSED = {
+    "0.1.0": set(),
+    "0.2.0": {"accessRules", "dualStack", "exportRules", "findings", "sponsoredTokens", "trafficPolicies"}}
+SPREAD = "  spread: [{deployment: shop/web, replicas: 2}]\n"
+
+
+@pytest.fixture
+def loopback():
+    with contextlib.closing(clusters.Lab(isolated=False)) as made:
+        yield made
+
+
+def programs(folder):
+    return unittest.mock.patch.dict(os.environ, STARLING_BIN=str(folder))
+
+
+def form(loopback, *names):
+    """Starts a peer for each name of a cluster."""
+    loopback.cli("init", "--name", "able", "--out", loopback.directory / "admin")
+    peers = [loopback.cluster(f"peer-{index}") for index in range(len(names))]
+    for peer, name in zip(peers, names, strict=True):
+        peer.name = name
+        peer.start(peers[0].cli("token", "create", "--cluster", name).strip())
+        peer.wait_joined(DEADLINE)
+    return peers
+
+
+def record(peer, cluster):
+    return peer.api(f"/v1/registers?prefix=cluster/{cluster}/info")["registers"]
+
+
+def agree(peers):
+    def same():
+        seen = [[record(peer, other.name) for other in peers] for peer in peers]
+        return all(seen[0]) and seen == seen[:1] * len(peers)
+    clusters.eventually(same, DEADLINE, "all peers hold the same records", 0.2)
+
+
+def abilities(peer, cluster):
+    rows = json.loads(peer.cli("get", "clusters", "-o", "json"))
+    return set(next(row for row in rows if row["name"] == cluster)["abilities"])
+
+
+def warnings(peer, cluster):
+    plan = json.loads(peer.cli("plan", "-f", "-", "-o", "json", stdin=demo.manifest([cluster]) + SPREAD))
+    return [note for note in plan["notes"] if "release" in note]
+
+
+def test_a_cluster_with_two_peers_publishes_its_abilities(loopback):
+    peers = form(loopback, "a", "a")
+    agree(peers)
+    found = abilities(peers[0], "a")
+    assert found >= GUESSED["0.2.0"] | {"ordinaryNames", "spreads"}
+    assert [set(member["abilities"]) for member in json.loads(peers[1].cli("members", "-o", "json"))] == [found] * 2
+    assert warnings(peers[0], "a") == []
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not OLD, reason="STARLING_OLD_BIN is not set: there are no older programs to mix with")
+@pytest.mark.parametrize("old", OLD or [None])
+def test_abilities_follow_the_upgrade_and_rollback_of_each_peer(loopback, old):
+    new = clusters.binaries()
+    with programs(old):
+        kept, one, other = peers = form(loopback, "kept", "pair", "pair")
+    release = kept.api("/v1/status")["version"]
+    agree(peers)
+    assert abilities(kept, "pair") == GUESSED[release]
+    warning, = warnings(kept, "pair")
+    assert f"pair runs release {release}" in warning
+    assert ("it may be" in warning) == (release == "0.2.0")
+
+    def writes():
+        return sum(entry["counter"] for entry in record(kept, "pair")[0]["context"])
+
+    # The peer with the lower key writes the cluster's version, so each of the two goes back once.
+    for peer, folder, is_able in (
+            (one, new, False), (other, new, True), (one, old, False), (one, new, True), (other, old, False),
+            (one, old, False)):
+        before = writes()
+        peer.kill(signal.SIGTERM)
+        with programs(folder):
+            peer.start()
+        peer.wait_joined(DEADLINE)
+        clusters.eventually(lambda is_able=is_able: ("spreads" in abilities(kept, "pair")) == is_able, DEADLINE,
+                            "the older cluster holds the abilities of the pair", 0.2)
+        agree(peers)
+        assert is_able or abilities(kept, "pair") <= GUESSED[release]
+        assert bool(warnings(kept, "pair")) != is_able
+        with programs(old):
+            assert len(json.loads(peer.cli("get", "clusters", "-o", "json"))) == 2
+        assert writes() - before <= 6, "the siblings undo one another's record"
