@@ -1,0 +1,38 @@
+"""`deploy/swarm`, around a simulator that only notes its arguments."""
+
+import os
+import pathlib
+import subprocess
+
+import pytest
+
+SWARM = pathlib.Path(__file__).resolve().parents[2] / "deploy" / "swarm"
+
+
+@pytest.fixture
+def swarm(tmp_path):
+    def run(*arguments, then=""):
+        simulator, calls = tmp_path / "starling-sim", tmp_path / "starling-sim.calls"
+        simulator.write_text(f'#!/bin/sh\necho "$*" >>"$0.calls"\n{then}\n')
+        simulator.chmod(0o755)
+        calls.write_text("")
+        done = subprocess.run([SWARM, *arguments], env=os.environ | {"STARLING_BIN": str(tmp_path)}, check=False)
+        return done.returncode, calls.read_text().splitlines()
+    return run
+
+
+def test_a_seed_that_fails_again_fails_the_run_and_hides_no_other(swarm):
+    status, calls = swarm()
+    assert status == 0 and not any("--minutes" in call for call in calls)
+    assert swarm(then='[ "$*" != "swarm --spread --from 2092 --seeds 1" ]') == (1, calls)
+
+
+@pytest.mark.parametrize("arguments", [[], ["0.5"]])
+def test_a_trace_that_depends_on_hashing_fails_the_run(swarm, arguments):
+    assert swarm(*arguments, then="echo trace")[0] == 0
+    assert swarm(*arguments, then="echo trace $SWIFT_DETERMINISTIC_HASHING")[0] == 1
+
+
+@pytest.mark.parametrize("arguments", [["0"], ["soon"], ["-1"], ["1", "2"]])
+def test_anything_but_minutes_is_refused(swarm, arguments):
+    assert swarm(*arguments) == (2, [])
