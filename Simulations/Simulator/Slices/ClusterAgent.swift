@@ -19,6 +19,8 @@ final class ClusterAgent: SimulatedPlatform {
   /// The clusters that answered in the last pass. Membership stands in for the tunnels' probes, which notice more, and
   /// sooner.
   private(set) var present: Set<String> = []
+  /// When each cluster last dropped out of `present`.
+  private(set) var lostAt: [String: Instant] = [:]
   private let number: UInt32
   private let endpoint: IPEndpoint
   /// Returns the number of a service's endpoints; `nil` while that is not known.
@@ -78,6 +80,7 @@ final class ClusterAgent: SimulatedPlatform {
   /// Starts the controller of a new process.
   func start(_ process: SimulatedProcess, inspect: @escaping (Controller.Effect) -> Void) {
     (planner, plan) = (HostPlanner(cluster: cluster, clients: .all), nil)
+    (present, lostAt) = ([], [:])
     passes = SimulatedPasses(process, platform: self)
     passes?.inspect = inspect
     passes?.wake()
@@ -93,7 +96,8 @@ final class ClusterAgent: SimulatedPlatform {
     let members = passes?.process.machine.process?.look {
       $0.membership.presentMembers.map(\.cluster)
     }
-    present = Set(members ?? []).union([cluster])
+    let before = exchange(&present, with: Set(members ?? []).union([cluster]))
+    for lost in before.subtracting(present) { lostAt[lost] = passes?.process.now.instant }
     let services = services()
     local = services ?? LocalServices()
     var observed = planner.observe(

@@ -32,6 +32,8 @@ final class SimulatedPasses {
   var inspect: (Controller.Effect) -> Void = { _ in }
   /// Replaces registers before they are published, for a member that lies.
   var forge: (LocalRegister) -> LocalRegister = { $0 }
+  /// Clusters that the controller takes for unheard whatever they send: a bug for the invariants to find.
+  var ignored: Set<String> = []
   private unowned let platform: any SimulatedPlatform
   /// The registers that changed since the last snapshot.
   private var registers = Changes<RegisterName>.nothing
@@ -111,7 +113,11 @@ final class SimulatedPasses {
     let snapshot = process.machine.process?.look {
       PeerSnapshot($0, changed: everything ? .all : changed, now: now)
     }
-    return snapshot.map { [.snapshot($0)] } ?? []
+    guard var snapshot else { return [] }
+    for index in snapshot.members.indices where ignored.contains(snapshot.members[index].cluster) {
+      snapshot.members[index].isHeard = false
+    }
+    return [.snapshot(snapshot)]
   }
 }
 

@@ -16,6 +16,12 @@ public final class SliceInvariants: Observer {
   private(set) var feeds: [ExportFeed] = []
   /// Of one collection, restarts of the peer included.
   private static let requestsPerMinute = 120
+  /// The silence after which a cluster may be demoted (docs/traffic.md).
+  private static let demotionTime: Duration = .seconds(15)
+  /// How long names may keep the last cluster of a service after its tunnels have stopped answering.
+  private static let lastWayTime: Duration = .seconds(5)
+  /// Keyed by machine.
+  private var deliveries: [Int: Deliveries] = [:]
 
   public init(_ invariants: Invariants) { self.invariants = invariants }
 
@@ -44,6 +50,7 @@ public final class SliceInvariants: Observer {
       for slice in ClusterAgent.slices { made.set(ClusterAgent.key(slice), endpoints: 2) }
       feeds.append(made)
     }
+    deliveries[index] = Deliveries(since: simulation.now)
     feeds[index].start(SimulatedProcess(index, simulation)) { [unowned self] in
       agents[index].passes?.wake()
     }
@@ -61,6 +68,7 @@ public final class SliceInvariants: Observer {
   public func handled(
     _ input: Peer.Input, _ effects: [Peer.Effect], at index: Int, _ simulation: Simulation
   ) {
+    deliveries[index]?.note(input, now: simulation.now)
     agents[index].passes?.peerHandled(effects)
   }
 
@@ -96,6 +104,7 @@ public final class SliceInvariants: Observer {
   }
 
   /// 11: names lead to clusters that are present and to no dead one, and always to the cluster's own services.
+  /// Its exceptions come from what the network and the platform gave the peer, never from the controller's conclusions.
   private func checkNames(_ names: NamingTable, _ index: Int, _ simulation: Simulation) {
     let (agent, present) = (agents[index], agents[index].present)
     let isConfirmed = simulation.machines[index].process?.look { $0.isConfirmed } == true
@@ -108,22 +117,21 @@ public final class SliceInvariants: Observer {
       let exports = slice.exports.filter { $0.service.name == slice.name }
       guard exports.contains(where: { $0.cluster == agent.cluster }) else { continue }
       let answers = names.answers(slice.name)
-      // The last way is kept for some seconds.
       let isServed = exports.contains {
         present.contains($0.cluster) && $0.endpoints.contains(where: \.ready)
       }
-      let kept = isServed ? [] : agent.passes?.controller.reachability[slice.name]?.faltering ?? []
-      // A suspect is still present, and yet demoted after 15 s of silence. This trusts the controller.
-      let demoted = agent.passes?.controller.reachability[slice.name]?.demoted ?? []
-      for export in exports where !kept.contains(export.cluster) {
+      for export in exports {
         let addresses = Set(export.endpoints.filter(\.ready).map { "\($0.address)" })
-        if present.contains(export.cluster), !demoted.contains(export.cluster),
-          !addresses.isSubset(of: answers)
-        {
+        if present.contains(export.cluster) {
+          guard !addresses.isSubset(of: answers) else { continue }
+          let silence = deliveries[index]?.silence(of: export.cluster, simulation) ?? .zero
+          if export.cluster != agent.cluster, silence >= Self.demotionTime { continue }
           invariants.violate(
-            "11: peer \(index) does not answer with \(export.cluster), which is there",
-            simulation)
-        } else if !present.contains(export.cluster), !addresses.isDisjoint(with: answers) {
+            "11: peer \(index) does not answer with \(export.cluster), which it heard "
+              + "\(Int(silence.milliseconds)) ms ago", simulation)
+        } else if !addresses.isDisjoint(with: answers) {
+          let keptUntil = agent.lostAt[export.cluster].map { $0 + Self.lastWayTime } ?? .zero
+          if !isServed, simulation.now < keptUntil { continue }
           invariants.violate(
             "11: peer \(index) answers with \(export.cluster), which is gone", simulation)
         }

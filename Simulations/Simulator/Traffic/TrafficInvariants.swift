@@ -150,8 +150,13 @@ final class TrafficInvariants: Observer {
     let slice = rehearsal.clusters[index].passes(of: machine)?.controller.view.slices[
       TrafficPlan.slice]
     let connected = site.tunnels.answering(from: site.name).map(\.cluster)
+    // Only a fault or a recent start excuses a peer that does not hear a member.
+    let started = rehearsal.simulation.machines.map(\.started).filter { $0 > .zero }.max()
+    let mustHear =
+      now >= max(rehearsal.expectations.calm, started.map { $0 + Expectations.recovery } ?? .zero)
     return members.first { other in
-      other != site.name && !connected.contains(other) && peer.hears(cluster: other, now: now)
+      other != site.name && !connected.contains(other)
+        && (mustHear || peer.hears(cluster: other, now: now))
         && slice?.member(other)?.gateway != nil
         && !rehearsal.expectations.isTrafficStopped(now: now)
     }.map { "no tunnel to \($0) answers" }
