@@ -20,6 +20,7 @@ CONTROLLER = "Sources/slices/Controller/Controller.swift"
 LEDGER = "Sources/slices/Controller/ExportLedger.swift"
 RECORDS = "Sources/slices/Controller/ClusterRecords.swift"
 REACHABILITY = "Sources/slices/Controller/ReachabilityTracker.swift"
+SILENCE = "Sources/slices/Controller/SilenceTracker.swift"
 OPERATOR = "Sources/kubernetes/Operator/Operator.swift"
 SHARES = "Sources/slices/Slices/Spread/SpreadShares.swift"
 KEEPER = "Sources/slices/Controller/Spread/ReplicaKeeper.swift"
@@ -416,5 +417,15 @@ MUTANTS = [
         "spread: spare replicas end at once", KEEPER,
         "if safe < floor {",
         "if !MUTANT, safe < floor {",
+    ),
+    (
+        "controller: a short silence demotes a cluster", SILENCE,
+        "deadlines[cluster] ?? now + Self.patience",
+        "deadlines[cluster] ?? (MUTANT ? now : now + Self.patience)",
+    ),
+    (
+        "spread: spare replicas stay four times as long", KEEPER,
+        "    let asked = max(asked, workload.leastCount)",
+        "    let patience = MUTANT ? patience * 4 : patience\n    let asked = max(asked, workload.leastCount)",
     ),
 ]

@@ -2,7 +2,7 @@
 """Plants every bug of `mutants.py` into a copy of the cores and the simulator, one switch each, builds
 the copy once, and lets the swarm look for each bug by itself. Prints which invariant caught which.
 
-    Simulations/Mutants/run.py [--seeds 2000] [--only N ...] [--work DIR]
+    Simulations/Mutants/run.py [--seeds 2000] [--only N ... | --part I/N] [--work DIR]
 """
 
 import argparse
@@ -118,10 +118,20 @@ def plant(work):
     synchronise(work, files)
 
 
+def part(text: str) -> list[int]:
+    """Returns every Nth mutant from the Ith on, so that the costly ones at the end are shared. Each part has the control, 0."""
+    index, _, count = text.partition("/")
+    if not (index.isdecimal() and count.isdecimal() and 1 <= int(index) <= int(count)):
+        raise argparse.ArgumentTypeError(f"'{text}' is not I/N with I from 1 to N")
+    return [0, *range(int(index), len(MUTANTS) + 1, int(count))]
+
+
 def main():
     options = argparse.ArgumentParser(description=__doc__)
     options.add_argument("--seeds", type=int, default=2000)
-    options.add_argument("--only", type=int, nargs="+")
+    choice = options.add_mutually_exclusive_group()
+    choice.add_argument("--only", type=int, nargs="+")
+    choice.add_argument("--part", type=part, dest="only", metavar="I/N")
     options.add_argument("--work", type=pathlib.Path)
     arguments = options.parse_args()
     work = arguments.work or pathlib.Path(tempfile.mkdtemp(prefix="starling-mutants-"))
