@@ -4,6 +4,7 @@ import argparse
 import json
 import subprocess
 import sys
+import unittest
 
 from lab import clusters
 
@@ -119,7 +120,11 @@ def arguments():
 
 def main():
     options = arguments()
-    result = options.run(options)
+    clusters.poll_precisely()
+    try:
+        result = options.run(options)
+    except unittest.SkipTest as missing:
+        sys.exit(f"deploy/bench: {missing}")
     if options.json:
         print(json.dumps(result))
     else:

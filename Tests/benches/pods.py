@@ -18,7 +18,7 @@ import statistics
 import sys
 from collections.abc import Iterator
 
-from lab import clusters, node_lab, tunnel_lab
+from lab import clusters, namespaces, tunnel_lab
 from lab.pod_path import PORT, PodPath
 
 from .report import JSON, at_least, cell
@@ -66,7 +66,7 @@ def measure(path: str, seconds: int) -> dict[str, float]:
 
 
 def main(options: argparse.Namespace) -> JSON:
-    if problem := node_lab.reason_to_skip():
+    if problem := namespaces.supported():
         return {"failed": problem}
     if lacking := [name for name in ("iperf3", "wrk", "nginx", "openssl") if not shutil.which(name)]:
         return {"failed": f"please install: {' '.join(lacking)}"}

@@ -18,6 +18,11 @@ SLICE_ZONE = "svc.slice.local"
 
 # Sanitizers make processes slower.
 PATIENCE = 10 if os.environ.get("STARLING_SANITIZE") else 1
+# Seconds between two looks of `eventually`.
+SHORTEST_PAUSE = 0.005
+_longest_pause = 0.25
+# Above those that Linux gives to outgoing connections by default (ip_local_port_range in ip-sysctl.rst).
+LOOPBACK_PORTS = range(61_000, 65_536)
 
 
 def binaries():
@@ -28,10 +33,18 @@ def binaries():
     return pathlib.Path(folder).resolve()
 
 
-def eventually(check, timeout, what, interval=0.005):
-    """Polls until `check` gives something true, and gives that; raises with `what` at the deadline."""
+def poll_precisely():
+    """For a program that measures how long its waits take: from now on `eventually` does not back off."""
+    global _longest_pause
+    _longest_pause = SHORTEST_PAUSE
+
+
+def eventually(check, timeout, what, interval=None):
+    """Polls until `check` gives something true, and gives that; raises with `what` at the deadline.
+
+    Without a fixed `interval` each pause is a quarter of the wait so far, from 5 to 250 ms."""
     timeout *= PATIENCE
-    deadline = time.monotonic() + timeout
+    began = time.monotonic()
     problem = ""
     while True:
         try:
@@ -40,9 +53,10 @@ def eventually(check, timeout, what, interval=0.005):
                 return found
         except (OSError, RuntimeError, ValueError, http.client.HTTPException) as error:
             problem = f" ({error})"
-        if time.monotonic() > deadline:
+        waited = time.monotonic() - began
+        if waited > timeout:
             raise TimeoutError(f"not within {timeout} s: {what}{problem}")
-        time.sleep(interval)
+        time.sleep(min(max(waited / 4, SHORTEST_PAUSE), _longest_pause) if interval is None else interval)
 
 
 class UnixConnection(http.client.HTTPConnection):
@@ -278,6 +292,8 @@ class Lab:
     """Everything that a run makes, and the one place that takes it away again."""
 
     def __init__(self, isolated=True, keep=False, gateway_processes=None, wrapper=()):
+        if isolated:
+            namespaces.require()
         # By cluster, how many gateways are processes of their own; none: one inside the peer.
         self.gateway_processes = gateway_processes or {}
         # In front of each daemon's command.
@@ -288,6 +304,7 @@ class Lab:
         self.prefix = f"st{os.getpid()}"
         self.processes = []
         self.namespaces = []
+        self.port_claims = []
         self.clusters = {}
         # By cluster, a `clock.Clock`; none: the machine's.
         self.clocks = {}
@@ -318,6 +335,8 @@ class Lab:
             process.wait()
         for namespace in reversed(self.namespaces):
             namespace.delete()
+        for claim in self.port_claims:
+            claim.close()
         subprocess.run(["rm", "-rf", str(self.directory)], check=False)
 
     def namespace(self, name):
@@ -326,16 +345,20 @@ class Lab:
         return made
 
     def port(self):
-        """A free port for UDP and TCP on loopback."""
-        while True:
+        """A free port for UDP and TCP on loopback. No other lab gets it, also while its peer is down."""
+        for number in LOOPBACK_PORTS:
+            claim = socket.socket(socket.AF_UNIX)
             with socket.socket() as stream, socket.socket(type=socket.SOCK_DGRAM) as datagram:
-                stream.bind(("127.0.0.1", 0))
-                number = stream.getsockname()[1]
                 try:
+                    claim.bind(f"\0starling-lab-port-{number}")
+                    stream.bind(("127.0.0.1", number))
                     datagram.bind(("127.0.0.1", number))
                 except OSError:
+                    claim.close()
                     continue
-                return number
+            self.port_claims.append(claim)
+            return number
+        raise RuntimeError("no free port on loopback")
 
     def cluster(self, name):
         made = Cluster(self, name, len(self.clusters))
@@ -355,11 +378,17 @@ class Lab:
             os.environ, STARLING_CONFIG=str(self.directory / "admin" / "config.yaml"),
             STARLING_PASSPHRASE_FILE=str(self.passphrase), NO_COLOR="1")
 
-    def cli(self, *arguments, check=True, stdin=None, clock=None):
-        """Runs `starling`; its standard output, or the whole result where `check` is off."""
+    def init(self, name):
+        """Makes a ClusterSet whose keys have no passphrase: unlocking one costs more than the rest of a command."""
+        self.cli("init", "--name", name, "--out", self.directory / "admin", "--no-passphrase")
+
+    def cli(self, *arguments, check=True, stdin=None, clock=None, timeout=360):
+        """Runs `starling`; its standard output, or the whole result where `check` is off.
+
+        After `timeout` seconds it raises `subprocess.TimeoutExpired`, which also ends an `eventually`."""
         done = subprocess.run(
             [*(clock.wrapper if clock else []), str(binaries() / "starling"), *map(str, arguments)], capture_output=True, text=True,
-            env=self.environment, input=stdin)
+            env=self.environment, input=stdin, timeout=timeout * PATIENCE)
         if check and done.returncode != 0:
             raise RuntimeError(
                 f"starling {' '.join(map(str, arguments))}: exit {done.returncode}: "

@@ -8,7 +8,7 @@ TYPES = {"A": 1, "TXT": 16, "AAAA": 28, "SRV": 33, "PTR": 12}
 CODES = {0: "NOERROR", 1: "FORMERR", 2: "SERVFAIL", 3: "NXDOMAIN", 4: "NOTIMP", 5: "REFUSED"}
 
 
-def query(server, name, kind="A", timeout=1.0, port=53):
+def query(server, name, kind="A", timeout=5.0, port=53):
     """(response code, [addresses as text]); raises OSError where nothing answers."""
     identity = os.urandom(2)
     labels = b"".join(bytes([len(part)]) + part.encode() for part in name.rstrip(".").split("."))

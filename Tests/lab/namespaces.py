@@ -2,46 +2,66 @@
 
 import concurrent.futures
 import ctypes
+import functools
 import os
+import shutil
 import subprocess
+import threading
+import unittest
+
+from . import needs
 
 CLONE_NEWNET = 0x40000000
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def supported():
-    """Why namespaces and TUN devices cannot be used here; None where they can."""
-    if os.geteuid() != 0:
-        return "not running as root"
+    """Why namespaces with TUN devices and packet rules cannot be used here; None where they can."""
+    for program, package in (("ip", "iproute2"), ("nft", "nftables")):
+        if not shutil.which(program):
+            return f"the {program} command ({package}) is not on the PATH"
     if not os.path.exists("/dev/net/tun"):
         return "/dev/net/tun is missing"
-    probe = f"starling-probe-{os.getpid()}"
+    probe = f"starling-probe-{threading.get_native_id()}"
+    steps = {
+        "a network namespace, which takes the rights of root": f"netns add {probe}",
+        "a TUN device": f"-n {probe} tuntap add dev probe0 mode tun",
+        "a veth pair": f"-n {probe} link add probe1 type veth peer name probe2",
+        "a bridge": f"-n {probe} link add probe3 type bridge",
+        "packet rules": f"netns exec {probe} nft add table inet probe"}
     try:
-        made = subprocess.run(["ip", "netns", "add", probe], capture_output=True, text=True)
-        if made.returncode != 0:
-            return "ip netns add: " + made.stderr.strip()
-        tun = subprocess.run(
-            ["ip", "-n", probe, "tuntap", "add", "dev", "probe0", "mode", "tun"],
-            capture_output=True, text=True)
-        if tun.returncode != 0:
-            return "creating a TUN device: " + tun.stderr.strip()
+        for what, arguments in steps.items():
+            done = subprocess.run(["ip", *arguments.split()], capture_output=True, text=True)
+            if done.returncode != 0:
+                return f"cannot create {what}: " + done.stderr.strip().replace(probe, "probe").partition("\n")[0]
         return None
-    except FileNotFoundError:
-        return "the ip command (iproute2) is missing"
     finally:
         subprocess.run(["ip", "netns", "del", probe], capture_output=True)
+
+
+_obstacle = functools.cache(supported)
+
+
+def require():
+    """Skips the running test where `supported` has a reason."""
+    if reason := _obstacle():
+        raise unittest.SkipTest(f"no hosts in network namespaces: {reason}")
 
 
 class Namespace:
     """One network namespace, made at once, gone with `delete`."""
 
     def __init__(self, name):
+        require()
         self.name = name
         subprocess.run(["ip", "netns", "add", name], check=True)
         self.ip("link set lo up")
 
     def ip(self, arguments):
-        self.check(["ip"] + arguments.split())
+        # Half the cost of `ip netns exec`, which also copies the mounts.
+        done = self.call(lambda: subprocess.run(["ip", *arguments.split()], capture_output=True, text=True))
+        if done.returncode != 0:
+            raise RuntimeError(f"{self.name}: ip {arguments}: {done.stderr.strip()}")
 
     def check(self, command):
         done = subprocess.run(self.command(command), capture_output=True, text=True)
@@ -50,6 +70,8 @@ class Namespace:
         return done.stdout
 
     def command(self, command):
+        if "/" not in str(command[0]):
+            needs.programs(command[0])
         return ["ip", "netns", "exec", self.name] + list(command)
 
     def call(self, function, *arguments):
@@ -71,6 +93,5 @@ class Namespace:
 
 def connect(a, a_device, b, b_device):
     """A veth pair between two namespaces, both ends up."""
-    a.ip(f"link add {a_device} type veth peer name {b_device} netns {b.name}")
-    a.ip(f"link set {a_device} up")
+    a.ip(f"link add {a_device} up type veth peer name {b_device} netns {b.name}")
     b.ip(f"link set {b_device} up")
