@@ -1,11 +1,8 @@
 """The guide for systemd-resolved works with the real daemon and its NSS module, and `explain` leads to it."""
 
-import pytest
-
-from lab import guides, namespaces, resolved
+from lab import guides, namespaces, needs, resolved
 from test_guides import HOSTS
 
-UNSUPPORTED = namespaces.supported()
 NAME = "web.shop.svc.slice.local"
 
 # Comes before the peers start: they run `getent`, which loads the module.
@@ -58,10 +55,10 @@ ends 7 "/etc/hosts" "starling explain {NAME}"
 """
 
 
-@pytest.mark.skipif(bool(UNSUPPORTED), reason=str(UNSUPPORTED))
 def test_the_guide_for_systemd_resolved():
-    folder = resolved.unpacked()
+    namespaces.require()
+    # The daemon changes to a user of its own.
+    needs.other_users()
     guides.run_isolated(
-        f"mkdir /run/resolved; mount --bind {folder} /run/resolved\n" + LIBRARIES + HOSTS
-        + guides.script("docs/how-to/two-vms.md") + RESOLVED + BEFORE
-        + guides.script("docs/names.md", "systemd-resolved") + AFTER)
+        LIBRARIES + HOSTS + guides.script("docs/how-to/two-vms.md") + RESOLVED + BEFORE
+        + guides.script("docs/names.md", "systemd-resolved") + AFTER, folders={"resolved": resolved.unpacked()})

@@ -10,9 +10,11 @@ import shlex
 import subprocess
 import tempfile
 
-from . import clusters
+from . import clusters, namespaces, needs
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+# What pages use, and a machine may lack.
+TOOLS = ("curl", "git", "jq", "ssh-add", "ssh-agent", "ssh-keygen")
 
 PRELUDE = r"""
 set -eEo pipefail
@@ -27,14 +29,20 @@ prints() {
 }
 """
 
-# A machine with private folders, whose working directory looks like a clone after `deploy/build`. The programs can be
-# below a folder that is replaced, so they are mounted first.
+# A machine with private folders, whose working directory looks like a clone after a build. Its arguments are pairs of a
+# folder and its place below /run. They can be below a folder that is replaced, so the new /run is put together aside.
 MACHINE = r"""
-mount -t tmpfs none /run
-mkdir -p /run/clone/.build/release /run/home
-mount --bind "$PROGRAMS" /run/clone/.build/release
+mount -t tmpfs -o mode=755 none "$ASIDE"
+while (($#)); do
+  mkdir -p "$ASIDE/$2"
+  mount --bind "$1" "$ASIDE/$2"
+  shift 2
+done
+mount --no-mtab --rbind "$ASIDE" /run
+mkdir /run/home /run/etc
 cd /run/clone
-cp -a /etc /run/etc
+# In a user namespace some files are not readable, and their owner is unknown.
+tar -C /etc -c --ignore-failed-read --warning=none --exclude "./${CLONE#/etc/}" . | tar -C /run/etc -x --no-same-owner
 rm -rf /run/etc/{resolv.conf,nsswitch.conf,netns,starling}
 echo "nameserver 127.0.0.9" > /run/etc/resolv.conf
 echo "hosts: files dns" > /run/etc/nsswitch.conf
@@ -73,11 +81,20 @@ def run(text, environment, timeout, prefix=()):
         return output.read()
 
 
-def run_isolated(text, timeout=300):
-    """Runs a script with its own mounts, network and processes, which all end with it."""
+def run_isolated(text, timeout=300, folders=None):
+    """Runs a script with its own mounts, network and processes, which all end with it.
+
+    `folders` has further folders for it, by their names in /run."""
+    namespaces.require()
+    unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
+    needs.success("have a process namespace", *unshare, "true")
+    needs.programs(*(name for name in TOOLS if re.search(rf"\b{name} ", text)))
+    places = {f"clone/{build}": clusters.binaries() for build in (".build/release", ".build-quick/debug")} | (folders or {})
+    arguments = shlex.join(str(word) for place, folder in places.items() for word in (folder, place))
     environment = {name: value for name, value in os.environ.items() if name.endswith("SAN_OPTIONS")}
-    environment.update(PATH=os.environ["PATH"], HOME="/run/home", PROGRAMS=str(clusters.binaries()))
-    return run(MACHINE + text, environment, timeout, ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"])
+    with tempfile.TemporaryDirectory() as aside:
+        environment.update(PATH=os.environ["PATH"], HOME="/run/home", ASIDE=aside, CLONE=str(ROOT))
+        return run(f"set -- {arguments}{MACHINE}{text}", environment, timeout, unshare)
 
 
 def tour():

@@ -3,6 +3,7 @@
 import pathlib
 import shutil
 
+from . import needs
 from .kube import programs
 from .kube.shell import run
 
@@ -22,4 +23,5 @@ def unpacked() -> pathlib.Path:
         shutil.rmtree(archives)
     # The daemon needs the exact version of systemd's library, which this machine may have.
     libraries = sorted(path.name for path in pathlib.Path("/usr/lib").glob("*/systemd/libsystemd-shared-*.so"))
-    return programs.cached("resolved", (PACKAGES, libraries), make)
+    with needs.download("systemd-resolved"):
+        return programs.cached("resolved", (PACKAGES, libraries), make)
