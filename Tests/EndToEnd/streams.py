@@ -4,6 +4,8 @@ import socket
 import threading
 import time
 
+from lab.tunnel_probes import make_socket
+
 
 class Stream:
     """One TCP connection between workloads that always has something under way."""
@@ -60,18 +62,11 @@ class Datagrams:
     """Numbered datagrams, one way, at a steady pace: nothing brings back what a tunnel loses."""
 
     def __init__(self, client, server, address, port, interval=0.002):
-        def make(bound=None):
-            made = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-            # SO_RCVBUFFORCE: a reader that is late on a busy machine is not a loss in the tunnel.
-            made.setsockopt(socket.SOL_SOCKET, 33, 8 << 20)
-            if bound:
-                made.bind(bound)
-            made.settimeout(0.2)
-            return made
         self.interval = interval
         self.target = (address, port)
-        self.receiver = server.call(make, ("0.0.0.0", port))
-        self.sender = client.call(make)
+        self.receiver = make_socket(server, socket.SOCK_DGRAM, ("0.0.0.0", port))
+        self.receiver.settimeout(0.2)
+        self.sender = make_socket(client, socket.SOCK_DGRAM)
         self.stopping = threading.Event()
         self.sent, self.arrived = 0, set()
         self.threads = [threading.Thread(target=work, daemon=True) for work in (
@@ -87,7 +82,7 @@ class Datagrams:
 
     def _receive(self):
         quiet = 0
-        while quiet < 5:
+        while quiet < (50 if self.lost else 1):
             try:
                 self.arrived.add(int(self.receiver.recv(64)))
             except TimeoutError:

@@ -6,7 +6,7 @@ import threading
 import time
 import unittest
 
-from lab import clusters, demo, namespaces
+from lab import clusters, demo
 
 
 class Clients:
@@ -18,18 +18,19 @@ class Clients:
         self.lock = threading.Lock()
         # (when it was asked, what came)
         self.answers, self.failures = [], []
-        self.threads = [threading.Thread(target=self._ask, daemon=True) for _ in range(number)]
+        self.threads = [threading.Thread(target=self._ask, args=(seed,), daemon=True) for seed in range(number)]
         for thread in self.threads:
             thread.start()
 
-    def _ask(self):
-        while not self.stopping.is_set():
+    def _ask(self, seed):
+        rng = random.Random(seed)
+        while not self.stopping.wait(0.01):
             begin, addresses = time.monotonic(), []
             try:
                 code, addresses = self.cluster.resolve("shop", demo.NAME)
                 if code != "NOERROR" or not addresses:
                     raise ValueError(f"{code} {addresses}")
-                url = f"http://{random.choice(addresses)}:8080/"
+                url = f"http://{rng.choice(sorted(addresses))}:8080/"
                 status, body = self.cluster.fetch("shop", url, timeout=5)
                 if status != 200:
                     raise ValueError(f"status {status}")
@@ -51,11 +52,6 @@ class Clients:
 
 
 class Drain(unittest.TestCase):
-    def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no traffic without namespaces: {reason}")
-
     def serve(self, lab, name):
         host = lab.clusters[name].workloads["shop"][0]
         return lab.spawn(host, [sys.executable, str(demo.WEB), "8080", f"hello from cluster {name}"])

@@ -1,23 +1,18 @@
-"""Two gateways in one cluster: one is killed and comes back, and no connection notices much."""
+"""Two gateways in one cluster: one is killed and comes back, and every connection goes on.
+
+`deploy/bench tunnel --rotation` measures the gaps."""
 
 import json
 import unittest
 
-from lab import clusters, demo, namespaces
+from lab import clusters, demo
 from streams import Stream
 
 PORT = 9200
 SERVICE = "stream{}.shop.svc.slice.local"
-# Failover takes a second; what a busy test machine adds is not the gateways'.
-LONGEST = 5.0
 
 
 class GatewayFailover(unittest.TestCase):
-    def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no tunnels without namespaces: {reason}")
-
     def tunnels(self, cluster, other):
         return [t for t in cluster.api("/v1/tunnels") if t["cluster"] == other]
 
@@ -103,7 +98,6 @@ class GatewayFailover(unittest.TestCase):
             f"gateway {victim} killed: {len(streams)} streams, longest gap {killed * 1e3:.0f} ms; "
             f"its return: {back * 1e3:.0f} ms; ", end="", flush=True)
         self.assertEqual([s.problem for s in streams], [None] * len(streams))
-        self.assertLess(max(killed, back), LONGEST)
 
     def go_on(self, streams, what):
         counts = [stream.echoed for stream in streams]

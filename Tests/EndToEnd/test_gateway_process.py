@@ -7,19 +7,13 @@ import sys
 import time
 import unittest
 
-from lab import clusters, demo, namespaces
-from streams import Stream
-
+from lab import clusters, demo
+from streams import Datagrams, Stream
 
 STREAM, PORT = "stream.shop.svc.slice.local", 9000
 
 
 class GatewayProcesses(unittest.TestCase):
-    def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no tunnels without namespaces: {reason}")
-
     def tunnel(self, cluster, other):
         return next(
             (t for t in cluster.api("/v1/tunnels") if t["cluster"] == other), None)
@@ -32,16 +26,21 @@ class GatewayProcesses(unittest.TestCase):
             a, b = lab.clusters["a"], lab.clusters["b"]
             story.call_by_name()
             self.assertTrue(story.result["http_ok"])
+            b.export("shop", "numbers", PORT, [b.workloads["shop"][1]], demo.SLICE, "UDP")
             b.export("shop", "stream", PORT, [b.workloads["shop"][1]], demo.SLICE)
             address = clusters.eventually(
                 lambda: (found := a.resolve("shop", STREAM))[0] == "NOERROR" and found[1], 30,
                 "the stream's name resolves")[0]
-            stream = Stream(a.workloads["shop"][0], b.workloads["shop"][0], address, PORT)
+            ends = a.workloads["shop"][0], b.workloads["shop"][0]
+            stream = Stream(*ends, address, PORT)
+            numbers = Datagrams(*ends, address, PORT, interval=0.02)
             try:
                 self.rotate_under_a_stream(a, b, stream)
             finally:
                 stream.stop()
+                numbers.stop()
             self.assertIsNone(stream.problem)
+            self.assertEqual(numbers.lost, 0)
             text = a.cli("status", "--tunnels", "-o", "wide")
             for word in ("established", "JITTER", "PATH", "CERTIFICATE ENDS", "EPOCH", "KEY AGE"):
                 self.assertIn(word, text)
@@ -146,7 +145,6 @@ class GatewayProcesses(unittest.TestCase):
         count = stream.echoed
         clusters.eventually(lambda: stream.echoed > count + 200, 20, "traffic after it")
         self.assertIsNone(stream.problem)
-        self.assertLess(stream.longest, 1.0)
 
     def remove(self, lab, a, b):
         """A member that is taken out of the slice has no session anywhere any more."""

@@ -1,6 +1,5 @@
 """Gateways as processes of their own: relays, roaming, refusals and what a machine may lack."""
 
-import pathlib
 import socket
 import subprocess
 import threading
@@ -8,7 +7,7 @@ import time
 import unittest
 import urllib.request
 
-from lab import clusters, gateway_mesh, namespaces, tunnel_probes
+from lab import clusters, gateway_mesh, tunnel_probes
 
 MARKER = b"a-sentence-that-no-hop-on-the-way-may-read"
 YEAR = 365 * 24 * 3600
@@ -19,11 +18,6 @@ def moment(offset):
 
 
 class Gateways(unittest.TestCase):
-    def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no tunnels without namespaces: {reason}")
-
     def echo(self, mesh, name, port=5000):
         listener = tunnel_probes.make_socket(mesh.hosts[name], socket.SOCK_STREAM)
         listener.bind((mesh.inner(name), port))
@@ -97,7 +91,7 @@ class Gateways(unittest.TestCase):
             for name in mesh.names:
                 mesh.start(name)
             mesh.ping("a", "b")
-            self.assertIsNone(mesh.tunnel("a", "b").get("relay"))
+            mesh.wait_for("a", "b", lambda t: t["state"] == "established" and not t.get("relay"), "direct")
             for one, other in (("a", "b"), ("b", "a")):
                 mesh.hosts[one].check([
                     "nft", "add table ip cut; add chain ip cut in "
@@ -116,7 +110,7 @@ class Gateways(unittest.TestCase):
             for name in mesh.names:
                 mesh.start(name)
             mesh.ping("a", "b")
-            handshakes = mesh.tunnel("a", "b")["handshakes"]
+            handshakes = mesh.wait_for("a", "b", lambda t: t["state"] == "established", "up")["handshakes"]
             mesh.hosts["b"].ip("addr flush dev eth0")
             mesh.hosts["b"].ip("addr add 192.0.2.99/24 dev eth0")
             moved = f"192.0.2.99:{gateway_mesh.PORT}"

@@ -9,15 +9,10 @@ import sys
 import tempfile
 import unittest
 
-from lab import clusters, demo, namespaces
+from lab import clusters, demo
 
 
 class InForce(unittest.TestCase):
-    def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no traffic without namespaces: {reason}")
-
     def test_the_first_request_after_the_wait_succeeds(self):
         for _ in range(3):
             with clusters.Lab() as lab:
@@ -25,14 +20,17 @@ class InForce(unittest.TestCase):
                 story.form_cluster_set()
                 path = lab.directory / "blue.yaml"
                 path.write_text(demo.manifest(story.names))
-                a = lab.clusters["a"]
+                a, b, _ = lab.clusters.values()
+                clusters.eventually(lambda: b.fetch("shop", "http://127.0.0.1:8080/"), 30, "the server listens")
                 text = a.cli("apply", "-f", path, "--wait", "--yes")
                 self.assertRegex(
                     text, r"stored in 3/3 clusters after [^,]+, in force in 3/3 after ")
                 code, addresses = a.resolve("shop", demo.NAME)
                 self.assertEqual(code, "NOERROR")
-                status, _ = a.fetch("shop", f"http://{addresses[0]}:8080/", timeout=1)
+                status, _ = a.fetch("shop", f"http://{addresses[0]}:8080/", timeout=20)
                 self.assertEqual(status, 200)
+                counters = a.workloads["shop"][0].check(["nstat", "-asz", "TcpExtTCPSynRetrans"])
+                self.assertRegex(counters, r"SynRetrans +0 ", "the first packet was lost")
 
     def test_the_wait_ends_after_gateway_processes_run_the_new_plan(self):
         with clusters.Lab(gateway_processes=dict.fromkeys("abc", 1)) as lab:

@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import signal
 import subprocess
 import sys
 import unittest
@@ -23,17 +24,12 @@ class Traffic(unittest.TestCase):
         self.assertEqual(result["clusters"], 3)
         self.assertTrue(result["survived_peer_loss"])
         self.assertTrue(result["forged_change_rejected"])
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no traffic without namespaces: {reason}")
+        namespaces.require()
         self.assertTrue(result["http_ok"])
         self.assertTrue(result["http_via_tunnel"])
         self.assertIn("AES_256_GCM", result["tunnel_cipher"].replace("-", "_"))
 
     def test_rules_that_somebody_flushed_come_back(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no packet rules without namespaces: {reason}")
         with clusters.Lab() as lab:
             story = demo.Demo(lab, lambda text: None)
             story.form_cluster_set()
@@ -41,8 +37,11 @@ class Traffic(unittest.TestCase):
             story.call_by_name()
             self.assertTrue(story.result["http_ok"])
             node = lab.clusters["a"].node
+            # Or it could be quicker than the look at the rules.
+            lab.clusters["a"].process.send_signal(signal.SIGSTOP)
             node.check(["nft", "flush", "ruleset"])
             self.assertNotIn("starling", node.check(["nft", "list", "ruleset"]))
+            lab.clusters["a"].process.send_signal(signal.SIGCONT)
             clusters.eventually(
                 lambda: "map dst-blue" in node.check(["nft", "list", "ruleset"]), 20,
                 "rules are back")

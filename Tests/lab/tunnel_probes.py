@@ -14,7 +14,10 @@ def make_socket(host, kind, address=None):
         made = socket.socket(socket.AF_INET, kind)
         made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         # SO_RCVBUFFORCE: the reader may be late on a busy machine, which is not a loss in the tunnel.
-        made.setsockopt(socket.SOL_SOCKET, 33, 32 << 20)
+        try:
+            made.setsockopt(socket.SOL_SOCKET, 33, 32 << 20)
+        except PermissionError:  # In a user namespace.
+            made.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 32 << 20)
         if address:
             made.bind(address)
         return made
