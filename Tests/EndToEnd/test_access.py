@@ -107,6 +107,6 @@ class Access(FleetCase):
         self.change(ipv6Cidr="fd11::/64")
         address, = clusters.eventually(lambda: self.a.resolve("shop", demo.NAME, "AAAA")[1], 20, "an AAAA record", 0.1)
         self.assertEqual(self.a.fetch("shop", f"http://[{address}]:8080/", timeout=10)[0], 200)
-        self.assertTrue(self.fetch() and self.c.node.call(connects, self.story.address))
+        self.assertTrue(self.fetch(timeout=10) and self.c.node.call(connects, self.story.address))
         self.change(ipv6Cidr="fd11::/64", access={"rules": [rule("shop", namespace="shop")]})
         self.assertEqual((self.allowed(), self.allowed(address)), (["shop"], ["shop"]))

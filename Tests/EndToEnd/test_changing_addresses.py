@@ -5,15 +5,13 @@ import subprocess
 
 import pytest
 
-from lab import api_front, clusters, internet, namespaces
+from lab import api_front, clusters, internet
 from lab.clusters import eventually
 from lab.internet import WAIT_SECONDS
 
 
 @pytest.fixture
 def net():
-    if reason := namespaces.supported():
-        pytest.skip(f"no sites without namespaces: {reason}")
     with internet.Internet() as made:
         yield made
 

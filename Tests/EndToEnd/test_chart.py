@@ -9,9 +9,8 @@ import unittest
 
 import yaml
 
-from lab import clusters
+from lab import clusters, needs
 from lab.kube import programs
-from lab.kube.shell import LabError
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[2] / "deploy"
 CHART = DEPLOY / "chart"
@@ -33,10 +32,8 @@ class Chart(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        try:
+        with needs.download("Helm"):
             cls.folder = programs.clients()
-        except LabError as error:
-            raise unittest.SkipTest(f"the chart was NOT TESTED: {error}")
 
     def tool(self, name, *arguments):
         return subprocess.run([self.folder / name, *map(str, arguments)], capture_output=True, text=True)

@@ -4,17 +4,13 @@ import re
 import time
 import unittest
 
-from lab import clock, clusters, demo, namespaces
+from lab import clock, clusters, demo
 
 DAY, YEAR = 86_400, 365 * 86_400
 
 
-@unittest.skipUnless(clock.compiler(), "no C compiler for lab/clock.c")
 class PeersClock(unittest.TestCase):
     def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no traffic without namespaces: {reason}")
         self.lab = clusters.Lab()
         self.addCleanup(self.lab.close)
         self.clock = self.lab.clocks["b"] = clock.Clock(self.lab, "b")
@@ -61,12 +57,11 @@ class PeersClock(unittest.TestCase):
                 b.export("shop", "web", 8080, [b.workloads["shop"][1]], demo.SLICE)
 
 
-@unittest.skipUnless(clock.compiler(), "no C compiler for lab/clock.c")
 class AdminsClock(unittest.TestCase):
     def setUp(self):
         self.lab = clusters.Lab(isolated=False)
         self.addCleanup(self.lab.close)
-        self.lab.cli("init", "--name", "clocks", "--out", self.lab.directory / "admin")
+        self.lab.init("clocks")
         self.a = self.lab.cluster("a")
         self.a.start(self.lab.cli("token", "create", "--cluster", "a").strip())
         self.a.wait_joined()

@@ -12,7 +12,7 @@ import subprocess
 import tempfile
 import unittest
 
-from lab import clusters, namespaces
+from lab import clusters, namespaces, needs
 
 # Of the slice: its CIDR, the cluster's block, the node's address and its chunk.
 IPV4 = ("10.12.0.0/16", "10.12.16.0/20", "10.12.16.40", "10.12.17.0/28")
@@ -20,20 +20,11 @@ IPV6 = ("fd12:12::/48", "fd12:12:0:1000::/52", "fd12:12:0:1000::28", "fd12:12:0:
 VERSIONS = ("0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0")
 
 
-def reason_to_skip():
-    missing = namespaces.supported()
-    if missing:
-        return missing
-    for name in ("starling-cni", "starling-node"):
-        if not (clusters.binaries() / name).exists():
-            return f"{name} is not built"
-    return None
-
-
 class Node:
     """A node's own network namespace, the agent in it, and Pods."""
 
     def __init__(self, addresses):
+        namespaces.require()
         self.cidr, block, address, chunk = addresses
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="starling-cni-"))
         self.name = f"sc{os.getpid()}"
@@ -153,7 +144,6 @@ class Node:
         return sorted(os.listdir(folder)) if folder.exists() else []
 
 
-@unittest.skipIf(reason_to_skip(), reason_to_skip() or "")
 class Conformance(unittest.TestCase):
     addresses = IPV4
 
@@ -318,10 +308,10 @@ class Conformance(unittest.TestCase):
             node.call("DEL", node.configuration("1.0.0"), container=container)
         self.assert_nothing_left()
 
-    @unittest.skipUnless(shutil.which("strace"), "strace is missing")
     def test_killed_before_every_change_to_the_kernel(self):
         """SIGKILL at the n-th message to the kernel or the agent, at the n-th file that goes, for every
         n there is; then what a runtime does: DEL, or ADD once more, or GC."""
+        needs.tracing()
         node = self.node
         node.start_agent()
         config = node.configuration("1.1.0", prevResult=node.previous("1.1.0"))

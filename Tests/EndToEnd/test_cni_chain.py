@@ -7,10 +7,8 @@ import subprocess
 import pytest
 
 import test_cni
-from lab import clusters
+from lab import clusters, needs
 from lab.clusters import eventually
-
-pytestmark = pytest.mark.skipif(bool(test_cni.reason_to_skip()), reason=test_cni.reason_to_skip() or "")
 
 
 def listing(version="0.3.0", **more):
@@ -76,6 +74,7 @@ def node():
 
 
 def test_the_plugin_comes_and_goes_with_overlay_pod(node):
+    needs.other_users()
     node.list.chmod(0o640)
     shutil.chown(node.list, 12, 34)
     node.document["slices"][0]["overlay"] = "service"

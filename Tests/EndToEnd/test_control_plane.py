@@ -11,14 +11,14 @@ import time
 import unittest
 
 from benches import gossip
-from lab import clusters, demo
+from lab import clusters, demo, needs
 
 
 class OnePeer(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.lab = clusters.Lab(isolated=False)
-        cls.lab.cli("init", "--name", "test", "--out", cls.lab.directory / "admin")
+        cls.lab.init("test")
         cls.peer = cls.lab.cluster("one")
         cls.peer.start(cls.lab.cli("token", "create", "--cluster", "one").strip())
         cls.peer.wait_joined()
@@ -110,6 +110,8 @@ class OnePeer(unittest.TestCase):
         self.assertIn("slice.yaml", done.stderr)
 
     def test_wrong_passphrase_is_one_line(self):
+        locked = self.lab.directory / "locked.key"
+        self.lab.cli("key", "new", "--out", locked)
         wrong = self.lab.directory / "wrong"
         wrong.write_text("not it\n")
         wrong.chmod(0o600)
@@ -117,7 +119,7 @@ class OnePeer(unittest.TestCase):
             os.environ, STARLING_CONFIG=str(self.lab.directory / "admin" / "config.yaml"),
             STARLING_PASSPHRASE_FILE=str(wrong))
         done = subprocess.run(
-            [str(clusters.binaries() / "starling"), "apply", "-f", self.slice(), "--yes",
+            [str(clusters.binaries() / "starling"), "apply", "-f", self.slice(), "--yes", "--key", locked,
              "--peer", f"unix://{self.peer.socket}"],
             capture_output=True, text=True, env=environment)
         self.assertNotEqual(done.returncode, 0)
@@ -171,11 +173,11 @@ class OnePeer(unittest.TestCase):
         self.assertTrue(any((self.lab.directory / "elsewhere").glob("*.db")))
 
 
-@unittest.skipUnless(os.geteuid() == 0, "a small file system can be mounted by root alone")
 class FullDisk(unittest.TestCase):
     def test_changes_are_refused_while_the_disk_is_full_and_taken_again_afterwards(self):
+        needs.mounts()
         with clusters.Lab(isolated=False) as lab:
-            lab.cli("init", "--name", "full", "--out", lab.directory / "admin")
+            lab.init("full")
             peer = lab.cluster("one")
             data = peer.directory / "data"
             data.mkdir(mode=0o700)
@@ -223,7 +225,7 @@ class TwoPeers(unittest.TestCase):
 
     def form(self, lab):
         """Two peers that know each other."""
-        lab.cli("init", "--name", "two", "--out", lab.directory / "admin")
+        lab.init("two")
         a = lab.cluster("a")
         a.start(lab.cli("token", "create", "--cluster", "a").strip())
         a.wait_joined()

@@ -3,8 +3,6 @@
 import http.client
 import os
 import pathlib
-import shutil
-import unittest
 import urllib.parse
 
 from lab import browser, clusters, demo, fleet
@@ -26,7 +24,6 @@ class Dashboard(fleet.FleetCase):
         with self.assertRaises(ConnectionRefusedError):
             http.client.HTTPConnection("127.0.0.2", url.port).connect()
 
-    @unittest.skipUnless(shutil.which("chromedriver"), "the page was NOT TESTED: chromedriver is missing")
     def test_it_follows_changes_and_faults(self):
         self.form()
         page = browser.Browser(self.lab)
@@ -55,7 +52,6 @@ class Dashboard(fleet.FleetCase):
         self.a.start()
         clusters.eventually(lambda: not page.evaluate("$('error').textContent"), 40, "the page recovers", 0.1)
 
-    @unittest.skipUnless(shutil.which("chromedriver"), "the page was NOT TESTED: chromedriver is missing")
     def test_old_reports_look_old(self):
         self.lab.gateway_processes = {"b": 2}
         self.form()

@@ -23,7 +23,7 @@ def expect(site, *wanted, text=""):
         if [(one["code"], one["cluster"]) for one in found] != list(wanted) or text not in str(found):
             raise RuntimeError(found)
         return found or [None]
-    return clusters.eventually(match, WAIT_SECONDS, wanted, 0.1)[0]
+    return clusters.eventually(match, WAIT_SECONDS, wanted)[0]
 
 
 class ExportedPorts(fleet.FleetCase):

@@ -4,7 +4,7 @@ import json
 import sys
 import unittest
 
-from lab import clusters, demo, namespaces
+from lab import clusters, demo
 from lab.member_key import MemberKey, block, write
 
 RULES = {"rules": [{"services": ["shop/web"], "clusters": ["b"]}], "servicesPerCluster": 2}
@@ -12,9 +12,6 @@ RULES = {"rules": [{"services": ["shop/web"], "clusters": ["b"]}], "servicesPerC
 
 class Exports(unittest.TestCase):
     def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no clusters without namespaces: {reason}")
         self.lab = clusters.Lab()
         self.addCleanup(self.lab.close)
         story = demo.Demo(self.lab, lambda text: None)

@@ -5,7 +5,6 @@ import contextlib
 import os
 import pathlib
 import random
-import shutil
 import signal
 import sqlite3
 import sqlite3
@@ -15,7 +14,7 @@ import threading
 import unittest
 
 import crash_points
-from lab import clusters, demo
+from lab import clusters, demo, needs
 
 UNPRIVILEGED = 65534
 
@@ -34,7 +33,7 @@ class DataDirectory(unittest.TestCase):
     def setUpClass(cls):
         cls.lab = clusters.Lab(isolated=False)
         cls.addClassCleanup(cls.lab.close)
-        cls.lab.cli("init", "--name", "files", "--out", cls.lab.directory / "admin")
+        cls.lab.init("files")
         cls.a, cls.b = cls.lab.cluster("a"), cls.lab.cluster("b")
         cls.data = cls.a.directory / "data"
         cls.data.mkdir()
@@ -77,8 +76,8 @@ class DataDirectory(unittest.TestCase):
                 scope["synced"] for scope in status["scopes"])
         clusters.eventually(known, 30, "a knows every slice")
 
-    @unittest.skipUnless(os.geteuid() == 0, "root alone can act as another user")
     def test_no_other_user_can_read_a_private_file(self):
+        needs.other_users()
         self.a.kill(15)
         for file in self.data.iterdir():
             file.chmod(0o644)  # As a copy of the folder may leave them.
@@ -137,7 +136,7 @@ class DataDirectory(unittest.TestCase):
             query("UPDATE changeset SET body = ? WHERE id = ?", (body[:-1] + bytes([body[-1] ^ 1]), key))
             self.come_back()
 
-    def test_a_store_of_a_later_release_and_a_disk_without_write_access_are_refused(self):
+    def test_a_store_of_a_later_release_is_refused(self):
         self.a.kill(15)
         store = self.data / "state.db"
         good = store.read_bytes()
@@ -146,13 +145,16 @@ class DataDirectory(unittest.TestCase):
             self.refused("written by a later release")
         finally:
             store.write_bytes(good)
-        if os.geteuid() == 0:
-            subprocess.run(["mount", "--bind", self.data, self.data], check=True)
-            try:
-                subprocess.run(["mount", "-o", "remount,ro,bind", self.data], check=True)
-                self.refused("Read-only file system")
-            finally:
-                subprocess.run(["umount", "-l", self.data], check=True)
+        self.come_back()
+
+    def test_a_disk_without_write_access_is_refused(self):
+        needs.mounts()
+        self.a.kill(15)
+        subprocess.run(["mount", "--bind", "-o", "ro", self.data, self.data], check=True)
+        try:
+            self.refused("Read-only file system")
+        finally:
+            subprocess.run(["umount", "-l", self.data], check=True)
         self.come_back()
 
     def refused(self, reason):
@@ -173,13 +175,15 @@ class KilledPeer(unittest.TestCase):
         """The only peer, so that no other can return what it lost."""
         rng = random.Random(9)
         with clusters.Lab(isolated=False) as lab:
-            lab.cli("init", "--name", "killed", "--out", lab.directory / "admin")
+            lab.init("killed")
             peer = lab.cluster("one")
             peer.start(lab.cli("token", "create", "--cluster", "one").strip())
             peer.wait_joined()
             bodies = [self.sign(lab, peer, f"s{number}") for number in range(12)]
             accepted = set()
-            for _ in range(4):
+            for first in bodies[:4]:
+                # However slow the machine is, each round has a change to lose.
+                accepted.add(peer.api("/v1/changesets", first)["results"][0]["id"])
                 killer = threading.Timer(rng.uniform(0, 0.05) * clusters.PATIENCE, peer.kill)
                 killer.start()
                 for body in bodies:
@@ -195,15 +199,14 @@ class KilledPeer(unittest.TestCase):
                 for identifier in accepted:
                     self.assertEqual(
                         peer.api(f"/v1/changesets/{identifier}")["state"], "counting")
-            self.assertTrue(accepted)
 
-    @unittest.skipUnless(shutil.which("strace"), "strace is missing")
     def test_accepted_changes_survive_a_loss_of_power_at_any_moment(self):
         """At STARLING_CRASH_POINTS (200) moments, half-written sectors included."""
+        needs.tracing()
         points = int(os.environ.get("STARLING_CRASH_POINTS", "200"))
         rng = random.Random(15)
         with clusters.Lab(isolated=False) as lab:
-            lab.cli("init", "--name", "power", "--out", lab.directory / "admin")
+            lab.init("power")
             peer = lab.cluster("one")
             peer.start(lab.cli("token", "create", "--cluster", "one").strip())
             peer.wait_joined()

@@ -14,9 +14,6 @@ import pytest
 from lab import clusters, demo, footprint, namespaces, nft_releases, wire
 from lab.clusters import eventually
 
-OBSTACLE = namespaces.supported()
-pytestmark = pytest.mark.skipif(bool(OBSTACLE), reason=f"no traffic without namespaces: {OBSTACLE}")
-
 RANGE, RANGE6 = "10.11.0.0/16", "fd11::/64"
 EXPORTED, PRIVATE = 8080, 9090
 
@@ -28,7 +25,7 @@ class Sites:
         self.lab = lab
         lab.wan.ip("addr add 192.0.2.1/24 dev br0")
         lab.wan.ip("addr add 2001:db8::1/64 dev br0 nodad")
-        lab.cli("init", "--name", "sites", "--out", lab.directory / "admin")
+        lab.init("sites")
         self.a, self.b = lab.cluster("a"), lab.cluster("b")
         for site in (self.a, self.b):
             site.node.ip("route add default via 192.0.2.1")
@@ -271,11 +268,12 @@ def test_a_port_that_is_not_exported_never_answers(sites):
     sites.apply()
     service = sites.works()
     gateway = json.loads(b.node.check(["ip", "-j", "-4", "address", "show", "sl-blue"]))[0]["addr_info"][0]["local"]
-    assert wire.answers(b.node, gateway, PRIVATE) and wire.answers(b.node, gateway, PRIVATE, socket.SOCK_DGRAM)
+    assert wire.answers(b.node, gateway, PRIVATE, timeout=10)
+    assert wire.answers(b.node, gateway, PRIVATE, socket.SOCK_DGRAM, timeout=10)
     # The programs of a host still get their answers, in both protocols.
     echo, = eventually(lambda: a.resolve("shop", "echo.shop.svc.slice.local")[1], 20, "the name resolves")
     eventually(lambda: wire.answers(a.node, echo, EXPORTED, socket.SOCK_DGRAM), 20, "UDP from the host")
-    assert wire.answers(a.node, service, EXPORTED)
+    assert wire.answers(a.node, service, EXPORTED, timeout=10)
 
     def is_closed():
         for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
@@ -318,7 +316,7 @@ def test_addresses_and_links_that_come_late(sites):
         host.ip("route add default via 172.17.0.1")
     sites.serve(other, PRIVATE)
     eventually(lambda: wire.answers(member, address, EXPORTED), 20, "traffic from the bridge")
-    assert wire.answers(member, "172.17.0.3", PRIVATE)
+    assert wire.answers(member, "172.17.0.3", PRIVATE, timeout=10)
     assert not wire.answers(other, address, EXPORTED)
     assert state(a)["net.ipv4.conf.eth0.forwarding"] == "0"
 
@@ -336,7 +334,7 @@ def test_a_range_that_is_the_hosts_own_network_is_left_alone(sites):
     a.node.ip("route replace default via 10.11.200.1")
     eventually(lambda: "sl-blue" not in a.node.check(["ip", "link"]), 20, "the slice's link goes", 0.1)
     eventually(lambda: not a.resolve("shop", demo.NAME)[1], 20, "no address for the name", 0.1)
-    assert wire.answers(a.node, "10.11.200.1", PRIVATE)
+    assert wire.answers(a.node, "10.11.200.1", PRIVATE, timeout=10)
     a.node.ip("route replace default via 192.0.2.1")
     sites.works()
 

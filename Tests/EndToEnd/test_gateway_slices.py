@@ -8,7 +8,7 @@ import unittest
 
 import pytest
 
-from lab import clusters, demo, namespaces
+from lab import clusters, demo
 from streams import Datagrams, Stream
 
 PORT = 9100
@@ -19,11 +19,6 @@ EACH = dict.fromkeys("abc", 1)
 
 
 class GatewaySlices(unittest.TestCase):
-    def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no tunnels without namespaces: {reason}")
-
     def tunnel(self, cluster, other):
         return next((t for t in cluster.api("/v1/tunnels") if t["cluster"] == other), None)
 
@@ -115,7 +110,7 @@ class GatewaySlices(unittest.TestCase):
 
     def test_a_taken_gateway_port_leaves_the_peer_working(self):
         with clusters.Lab() as lab:
-            lab.cli("init", "--name", "port", "--out", lab.directory / "admin")
+            lab.init("port")
             one = lab.cluster("one")
             one.workload("shop")
             holder = one.node.call(socket.socket, socket.AF_INET, socket.SOCK_DGRAM)
@@ -140,7 +135,7 @@ class GatewaySlices(unittest.TestCase):
     def bad_gateway(self, wrapper, line):
         """A peer whose machine refuses a device says so in one line, and does everything else."""
         with clusters.Lab(wrapper=wrapper) as lab:
-            lab.cli("init", "--name", "bad", "--out", lab.directory / "admin")
+            lab.init("bad")
             one = lab.cluster("one")
             one.workload("shop")
             one.start(lab.cli("token", "create", "--cluster", "one").strip())

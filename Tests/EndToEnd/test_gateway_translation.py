@@ -13,7 +13,6 @@ WEB, ECHO, UNKNOWN = 20080, 20053, 20099
 class Translation(test_nodes.NodeCase):
     def setUp(self):
         super().setUp()
-        self.family = self.families[0]
         self.a, self.b, both = self.sides("service", gateways=(2, 1))
         self.gateways = [self.family.underlay(2 + number) for number in range(2)]
         self.client, self.outsider, self.server = (self.pod(number) for number in (50, 51, 52))

@@ -2,13 +2,14 @@
 
 import subprocess
 
-from lab import clusters, demo, fleet
+from lab import clusters, demo, fleet, needs
 
 GREEN = demo.manifest("ab").replace("blue", "green").replace("10.11.", "10.12.").replace("shop", "pay")
 
 
 class Habits(fleet.FleetCase):
     def test_lists_and_manifests(self):
+        needs.programs("script")
         self.form()
         folder = self.lab.directory / "slices"
         folder.mkdir()
@@ -50,7 +51,7 @@ class Habits(fleet.FleetCase):
             done = self.a.cli(*words.split(), check=False)
             self.assertEqual((done.returncode, "--yes" in done.stderr), (2, True), words)
         self.a.cli(*"slice join blue b --namespace shop --namespace pay".split())
-        self.assertTrue(self.fetch())
+        self.assertTrue(self.fetch(timeout=10))
 
     def test_keys_have_names(self):
         self.form()

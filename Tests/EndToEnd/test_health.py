@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from lab import clusters, demo, namespaces
+from lab import clusters, demo
 
 # The daemon gives a step two minutes.
 pytestmark = pytest.mark.slow
@@ -22,8 +22,6 @@ def health(cluster):
 
 
 def test_it_fails_while_a_step_hangs(tmp_path):
-    if reason := namespaces.supported():
-        pytest.skip(f"no traffic without namespaces: {reason}")
     gate = tmp_path / "gate"
     nft = tmp_path / "nft"
     nft.write_text(f'#!/bin/sh\nwhile [ -e {gate} ]; do sleep 1; done\nexec {shutil.which("nft")} "$@"\n')

@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from lab import clusters, dns, namespaces
+from lab import clusters, dns, needs
 
 UNIT = pathlib.Path(__file__).resolve().parents[2] / "deploy" / "debian" / "starlingd.service"
 LATE = "172.17.0.1"
@@ -21,10 +21,8 @@ AS_USER = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
 
 @pytest.fixture
 def site():
-    if reason := namespaces.supported():
-        pytest.skip(f"no host without namespaces: {reason}")
     with contextlib.closing(clusters.Lab()) as lab:
-        lab.cli("init", "--name", "demo", "--out", lab.directory / "admin", "--no-passphrase")
+        lab.init("demo")
         yield lab.cluster("a")
 
 
@@ -64,6 +62,7 @@ def test_addresses_that_are_missing_or_taken(site):
 
 
 def test_root_leaves_the_files_to_the_peers_user(site, monkeypatch):
+    needs.other_users()
     lab, data = site.lab, site.directory / "data"
     # That user may not be able to reach the build folder.
     programs = lab.directory / "bin"
@@ -133,7 +132,8 @@ def test_the_unit_retries_for_ever_with_a_pause():
 @pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="systemd is not installed")
 def test_systemd_accepts_the_unit(tmp_path):
     path = tmp_path / UNIT.name
-    path.write_text(UNIT.read_text().replace("/usr/bin/", f"{clusters.binaries()}/"))
+    (tmp_path / "bin").symlink_to(clusters.binaries())
+    path.write_text(UNIT.read_text().replace("/usr/bin/", f"{tmp_path}/bin/"))
     done = subprocess.run(["systemd-analyze", "verify", "--man=no", path], capture_output=True, text=True)
     # For a setting that is unknown or in the wrong section it only warns.
     assert (done.returncode, UNIT.name in done.stdout + done.stderr) == (0, False), done.stderr

@@ -8,7 +8,7 @@ import subprocess
 import threading
 import unittest
 
-from lab import clusters
+from lab import clusters, needs
 
 LOCALHOST = "127.0.0.1"
 
@@ -68,7 +68,7 @@ class HostileAPI(unittest.TestCase):
     def setUpClass(cls):
         cls.lab = clusters.Lab(isolated=False)
         try:
-            cls.lab.cli("init", "--name", "test", "--out", cls.lab.directory / "admin")
+            cls.lab.init("test")
             cls.a = cls.start("a")
             cls.b = cls.start("b", "--seed", f"{cls.a.address}:{cls.a.gossip_port}")
             clusters.eventually(
@@ -107,6 +107,7 @@ class HostileAPI(unittest.TestCase):
         return self.a.metric("starling_clients_closed_total", f'listener="{listener}",reason="{reason}"')
 
     def test_a_peer_that_is_asked_cannot_ask_another(self):
+        needs.programs("openssl")
         requests = []
         # A member has its cluster's CA, which admins trust: it can answer as any server.
         authority = self.a.directory / "data" / "ca.pem"

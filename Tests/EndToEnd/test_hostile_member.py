@@ -1,6 +1,6 @@
 """A member signs with its own key what costs others most. It may harm itself only."""
 
-import os
+import random
 import time
 import unittest
 
@@ -15,7 +15,7 @@ class HostileMember(unittest.TestCase):
     def setUp(self):
         self.lab = clusters.Lab(isolated=False)
         self.addCleanup(self.lab.close)
-        self.lab.cli("init", "--name", "test", "--out", self.lab.directory / "admin")
+        self.lab.init("test")
         seeds = []
         for name in ("one", "two", "evil"):
             peer = self.lab.cluster(name)
@@ -43,11 +43,11 @@ class HostileMember(unittest.TestCase):
 
     def test_floors_and_siblings_cost_what_they_weigh(self):
         before = self.steps(self.one)
-        sent = 0
+        sent, rng = 0, random.Random(3)
         for number in range(30):
             floors = [
-                floor(os.urandom(32), 1 + number, keep=os.urandom(32)) for _ in range(200)]
-            floors.append(floor(self.key.grant, 1 + number, keep=os.urandom(32)))
+                floor(rng.randbytes(32), 1 + number, keep=rng.randbytes(32)) for _ in range(200)]
+            floors.append(floor(self.key.grant, 1 + number, keep=rng.randbytes(32)))
             writes = [write("cluster/evil/x"), write(f"cluster/evil/y{number}")]
             made = self.key.changeset(writes=writes, floors=floors)
             sent += len(made)

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from lab import clusters, namespaces
+from lab import clusters
 
 DEADLINE = 60
 LAN = "192.0.2.0/24"
@@ -28,10 +28,8 @@ RANGES = {
 
 @pytest.fixture(scope="module")
 def sites():
-    if reason := namespaces.supported():
-        pytest.skip(f"no LAN without namespaces: {reason}")
     with contextlib.closing(clusters.Lab()) as lab:
-        lab.cli("init", "--name", "test", "--out", lab.directory / "admin")
+        lab.init("test")
         for name, ranges in RANGES.items():
             site = lab.cluster(name)
             site.workload("shop")

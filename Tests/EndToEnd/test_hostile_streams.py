@@ -1,13 +1,10 @@
 """What hosts without a key, and a member's record, can do through the gossip port: nothing to others."""
 
-import contextlib
-import pathlib
-import shutil
 import struct
 import time
 import unittest
 
-from lab import clusters, demo, namespaces
+from lab import clusters, demo, needs
 from lab.member_key import block
 from lab.strangers import Stranger, flood, forged, introduction
 
@@ -15,10 +12,9 @@ from lab.strangers import Stranger, flood, forged, introduction
 class Strangers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        if not shutil.which("openssl"):
-            raise unittest.SkipTest("openssl is missing: no certificate for a stranger")
+        needs.programs("openssl")
         cls.lab = clusters.Lab(isolated=False)
-        cls.lab.cli("init", "--name", "test", "--out", cls.lab.directory / "admin")
+        cls.lab.init("test")
         cls.a, cls.b = cls.join("a"), cls.join("b")
         cls.cluster_set = bytes.fromhex(cls.a.api("/v1/genesis")["id"])
         cls.stranger = Stranger(cls.lab.directory, cls.a.gossip_port)
@@ -137,29 +133,24 @@ class Strangers(unittest.TestCase):
 class Names(unittest.TestCase):
     """Peers that are advertised by name, and a member whose names no server answers for."""
 
-    @classmethod
-    def setUpClass(cls):
-        reason = namespaces.supported()
-        if reason:
-            raise unittest.SkipTest(f"no name server to take away without namespaces: {reason}")
-
     def test_unanswered_names_of_a_member_delay_no_other(self):
-        with clusters.Lab() as lab, contextlib.ExitStack() as folders:
+        with clusters.Lab() as lab:
+            self.resolve_by_file(lab)
             # A name server that takes every question and answers none.
             lab.wan.ip("addr add 192.0.2.250/24 dev br0")
             lab.wan.check(["nft", (
                 "add table inet silent; "
                 "add chain inet silent in { type filter hook input priority 0; }; "
                 "add rule inet silent in udp dport 53 drop")])
-            lab.cli("init", "--name", "test", "--out", lab.directory / "admin")
+            lab.init("test")
             slow = [f"h{number}.slow.test:7946" for number in range(16)]
-            a, b = (self.join(lab, folders, name) for name in "ab")
-            self.join(lab, folders, "slow", slow)
+            a, b = (self.join(lab, name) for name in "ab")
+            self.join(lab, "slow", slow)
             for peer in (a, b):
                 clusters.eventually(
                     lambda peer=peer: slow[15] in str(
                         peer.api("/v1/registers?prefix=cluster/slow/info")), 60, "its record")
-            c = self.join(lab, folders, "c")
+            c = self.join(lab, "c")
 
             def states(peer):
                 return {
@@ -168,25 +159,25 @@ class Names(unittest.TestCase):
                 lambda: all(states(peer) == {"alive"} for peer in (a, b, c)), 30,
                 "the newcomer is reached by its name")
 
-    def join(self, lab, folders, name, addresses=None):
+    def join(self, lab, name, addresses=None):
         seeds = ["--seed", f"{lab.clusters['a'].address}:7946"] if lab.clusters else []
         peer = lab.cluster(name)
-        self.resolve_by_file(peer, folders)
         made = {**peer.configuration(), "advertise": addresses or [f"{name}.fleet.test:7946"]}
         peer.configuration = lambda: made
         peer.start(lab.cli("token", "create", "--cluster", name, *seeds).strip())
         peer.wait_joined(60)
         return peer
 
-    def resolve_by_file(self, peer, folders):
-        folder = pathlib.Path("/etc/netns") / peer.node.name
-        folder.mkdir(parents=True)
-        folders.callback(shutil.rmtree, folder, ignore_errors=True)
+    def resolve_by_file(self, lab):
+        folder = lab.directory
         (folder / "hosts").write_text(
             "127.0.0.1 localhost\n192.0.2.10 a.fleet.test\n192.0.2.11 b.fleet.test\n"
             "192.0.2.13 c.fleet.test\n")
         (folder / "resolv.conf").write_text(
             "nameserver 192.0.2.250\noptions timeout:5 attempts:2\n")
+        # `ip netns exec` gives each process mounts of its own.
+        lab.wrapper = [
+            "sh", "-ec", 'for name in hosts resolv.conf; do mount --bind "$0/$name" /etc/$name; done; exec "$@"', str(folder)]
 
 
 if __name__ == "__main__":

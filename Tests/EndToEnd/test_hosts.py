@@ -9,16 +9,14 @@ from lab import clusters, demo, dns, namespaces
 
 class Hosts(unittest.TestCase):
     def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no traffic without namespaces: {reason}")
         self.lab = clusters.Lab()
         self.addCleanup(self.lab.close)
         self.story = demo.Demo(self.lab, lambda text: None)
 
-    def form(self, apply=True):
+    def form(self, names="abc", apply=True):
+        self.story.names = list(names)
         self.story.form_cluster_set()
-        self.a, self.b, self.c, *_ = self.lab.clusters.values()
+        self.a, self.b, self.c = map(self.lab.clusters.get, "abc")
         self.path = self.lab.directory / "blue.yaml"
         self.path.write_text(demo.manifest(self.story.names))
         if apply:
@@ -108,12 +106,11 @@ class Hosts(unittest.TestCase):
             if "cannot connect" in warning["title"]])
 
     def test_programs_on_the_host_spread_over_clusters(self):
-        self.story.names = ["a", "b", "c", "d"]
         self.prepare(lambda cluster: cluster.settings.update({
             "standalone": {
                 "services": str(cluster.directory / "services.yaml"),
                 "dns": {"listen": ["127.0.0.1:53"], "clients": "all"}}}))
-        self.form()
+        self.form("abcd")
         for name in "cd":
             cluster = self.lab.clusters[name]
             host, address = cluster.workload("shop")
@@ -143,7 +140,7 @@ class Hosts(unittest.TestCase):
 
     def test_a_dead_cluster_refuses_connections(self):
         """So that a client goes on to its next address instead of waiting."""
-        self.form()
+        self.form("ab")
         address, = clusters.eventually(
             lambda: self.a.resolve("shop", demo.NAME)[1], 10, "the name resolves")
 
@@ -158,7 +155,7 @@ class Hosts(unittest.TestCase):
             lambda: outcome() in (errno.EHOSTUNREACH, errno.ENETUNREACH), 10, "it is refused")
 
     def test_a_firewall_that_stops_forwarding_is_named(self):
-        self.form()
+        self.form("ab")
         self.assertNotIn("forwards packets", self.b.cli("explain", demo.NAME, check=False).stdout)
         self.b.node.check(["nft", (
             "add table ip filter;"
@@ -170,7 +167,7 @@ class Hosts(unittest.TestCase):
         self.assertNotIn("forwards packets", self.b.cli("explain", demo.NAME, check=False).stdout)
 
     def test_devices_of_slices_are_put_back(self):
-        self.form()
+        self.form("ab")
         address, = clusters.eventually(
             lambda: self.a.resolve("shop", demo.NAME)[1], 10, "the name resolves")
 
@@ -188,7 +185,7 @@ class Hosts(unittest.TestCase):
         clusters.eventually(works, 20, "traffic after forwarding was off")
 
     def test_an_answer_leaves_from_the_address_that_was_asked(self):
-        self.form()
+        self.form("ab")
         self.a.node.ip("addr add 10.100.0.99/24 dev shop2")
         self.a.settings["standalone"] = {
             "services": str(self.a.directory / "services.yaml"), "dns": {"listen": ["0.0.0.0:53"]}}
@@ -208,7 +205,7 @@ class Hosts(unittest.TestCase):
         clusters.eventually(lambda: ask("10.100.0.98"), 20, "an answer from a new address")
 
     def test_a_resolver_on_the_machine_gets_answers_once_allowed(self):
-        self.form()
+        self.form("ab")
         server = self.a.workloads["shop"][2]
 
         def ask():
@@ -231,7 +228,7 @@ class Hosts(unittest.TestCase):
             return start(cluster, token)
         clusters.Cluster.start = start_in_network
         self.addCleanup(setattr, clusters.Cluster, "start", start)
-        self.form(apply=False)
+        self.form("ab", apply=False)
         self.path.write_text(demo.manifest(self.story.names).replace("10.11.0.0/16", "10.50.0.0/20"))
         done = self.a.cli("apply", "-f", self.path, "--yes", check=False)
         self.assertNotEqual(done.returncode, 0)

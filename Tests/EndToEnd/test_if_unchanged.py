@@ -1,5 +1,7 @@
 """`--if-unchanged` with manifests as editors save them."""
 
+import shlex
+
 import pytest
 
 from lab import clusters
@@ -17,7 +19,7 @@ spec:
 def peer():
     lab = clusters.Lab(isolated=False)
     try:
-        lab.cli("init", "--name", "guard", "--out", lab.directory / "admin")
+        lab.init("guard")
         one = lab.cluster("one")
         one.start(lab.cli("token", "create", "--cluster", "one").strip())
         one.wait_joined()
@@ -69,7 +71,7 @@ def test_edit_keeps_the_base_that_was_deleted_in_the_editor(peer, current, tmp_p
     editor = tmp_path / "editor"
     editor.write_text(
         f'#!/bin/sh\nsed -i "/^# base/d; s/shop/mine/" "$1"\n'
-        f"{clusters.binaries() / 'starling'} apply -f {rival} --yes --peer unix://{peer.socket}\n")
+        f"{shlex.quote(str(clusters.binaries()))}/starling apply -f {rival} --yes --peer unix://{peer.socket}\n")
     editor.chmod(0o700)
     monkeypatch.setenv("VISUAL", str(editor))
     monkeypatch.setenv("TMPDIR", str(tmp_path))

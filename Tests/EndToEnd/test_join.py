@@ -18,7 +18,7 @@ class Join(unittest.TestCase):
     def setUp(self):
         self.lab = clusters.Lab(isolated=False)
         self.addCleanup(self.lab.close)
-        self.lab.cli("init", "--name", "join", "--out", self.lab.directory / "admin")
+        self.lab.init("join")
 
     def peer(self, name, *seeds, directory=None):
         """A peer that joins with a token of its own."""

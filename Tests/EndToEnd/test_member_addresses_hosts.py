@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from lab import callers, clusters, demo
+from lab import callers, clusters, demo, needs
 from lab.callers import expect_caller, expect_datagrams
 from lab.fleet import FleetCase
 from lab.kube import programs
@@ -17,6 +17,7 @@ PORTS = [{"name": "peer", "port": 2380}, {"name": "gossip", "port": 53, "targetP
 class HostMembers(FleetCase):
     def setUp(self):
         super().setUp()
+        needs.header_rewriting()
         self.form()
         self.sockets = self.enterContext(contextlib.ExitStack())
         self.addresses = {}

@@ -6,7 +6,7 @@ import struct
 import time
 import unittest
 
-from lab import clusters, demo, dns, namespaces
+from lab import clusters, demo, dns
 
 
 def send_from_port_zero(server, name):
@@ -21,9 +21,6 @@ def send_from_port_zero(server, name):
 class NetworkErrors(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        reason = namespaces.supported()
-        if reason:
-            raise unittest.SkipTest(f"no routes to take away without namespaces: {reason}")
         cls.lab = clusters.Lab()
         try:
             cls.story = demo.Demo(cls.lab, lambda text: None)
@@ -87,15 +84,9 @@ class NetworkErrors(unittest.TestCase):
 class Newcomer(unittest.TestCase):
     """Of whom no datagram arrives, nor does any reach it: a firewall lets TCP alone through."""
 
-    @classmethod
-    def setUpClass(cls):
-        reason = namespaces.supported()
-        if reason:
-            raise unittest.SkipTest(f"no datagrams to lose without namespaces: {reason}")
-
     def test_over_streams_until_datagrams_arrive(self):
         with clusters.Lab() as lab:
-            lab.cli("init", "--name", "test", "--out", lab.directory / "admin")
+            lab.init("test")
             peers, seeds = [], []
             for name in "abc":
                 peer = lab.cluster(name)

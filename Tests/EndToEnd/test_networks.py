@@ -6,14 +6,11 @@ import time
 
 import pytest
 
-from lab import internet, namespaces
+from lab import internet
 from lab.clusters import eventually
 from lab.internet import PORT, WAIT_SECONDS, add_filter, exchange, remove_filters
 
-UNSUPPORTED = namespaces.supported()
 LARGE = 100_000
-
-pytestmark = pytest.mark.skipif(bool(UNSUPPORTED), reason=str(UNSUPPORTED))
 
 
 @pytest.fixture

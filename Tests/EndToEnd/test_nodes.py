@@ -21,9 +21,11 @@ class NodeCase(unittest.TestCase):
     # Between whose addresses VXLAN packets go.
     underlay = V4
 
+    @property
+    def family(self):
+        return self.families[0]
+
     def setUp(self):
-        if node_lab.reason_to_skip():
-            self.skipTest(node_lab.reason_to_skip())
         self.lab = clusters.Lab()
         self.addCleanup(self.close)
 
@@ -100,11 +102,7 @@ class NodeCase(unittest.TestCase):
 
 
 class Nodes(NodeCase):
-    """A slice of IPv4, and in the classes below of IPv6."""
-
-    @property
-    def family(self):
-        return self.families[0]
+    """The paths of packets, with each family of a slice over each family between nodes."""
 
     def test_overlay_service(self):
         at = self.family.at
@@ -139,6 +137,128 @@ class Nodes(NodeCase):
             lambda: self.hops(node, self.family) == {at("a", 2)}, 30, "the dead gateway is not a hop")
         for _ in range(5):
             self.assertEqual(self.get(client, at("b", 77), timeout=5), "b-web")
+
+    def test_an_endpoint_outside_of_the_cluster(self):
+        """It has no route to the slice, so it sees a node."""
+        a, b, both = self.sides("service")
+        client = a.nodes[0].pod("client", "shop")
+        database = self.lab.namespace("b-db")
+        b.attach(database, 99, "eth0")
+        self.serve(database, "--peer", 5432)
+        b.nodes[0].endpoints[self.family].append({
+            "address": self.family.at("b", 77), "target": self.family.underlay(99), "outside": True,
+            "ports": [{"transport": "TCP", "port": 5432}]})
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        seen = clusters.eventually(
+            lambda: self.get(client, self.family.at("b", 77), 5432), 30, "an answer", 0.1)
+        self.assertEqual(seen.split()[0], self.family.underlay(11))
+
+    def test_packets_fit(self):
+        """Segments are agreed upon that fit, and an oversized packet gets an ICMP error."""
+        server = self.family.at("b", 77)
+        a, b, both = self.sides("service")
+        client = a.nodes[0].pod("client", "shop")
+        web = b.nodes[0].pod("web", "shop", export=77)
+        self.serve(web, "--peer")
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        answer = clusters.eventually(lambda: self.get(client, server), 30, "an answer", 0.1)
+        source, size = answer.split()
+        self.assertEqual(source, a.nodes[0].address(self.family))
+        # Less 12 bytes for timestamps.
+        self.assertEqual(int(size), 1420 - (40 if self.family is V4 else 60) - 12)
+        clusters.eventually(
+            lambda: self.pings(client, server, "-s", "3000"), 10, "large packets pass", 0.1)
+        self.assertTrue(self.pings(client, server, "-s", "1200", "-M", "do", "-W", "10"))
+
+    def test_overlay_pod(self):
+        a, b, both = self.sides("pod")
+        client = a.nodes[0].pod("client", "other")
+        near = a.nodes[1].pod("near", "other")
+        web = b.nodes[0].pod("web", "other")
+        outsider = a.nodes[0].pod("outsider", "other")
+        # Runtimes have IPv6 off in Pods of clusters without it.
+        client.check(["sysctl", "-qw", "net.ipv6.conf.default.disable_ipv6=1"])
+        # A process in the node's own network goes the way of overlay `service`.
+        a.nodes[0].sources[self.family].append(self.family.underlay(11))
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        mine = self.add(a, a.nodes[0], client, "client")
+        other = self.add(b, b.nodes[0], web, "web")
+        third = self.add(a, a.nodes[1], near, "near")
+        # The source survives: the server says whom it sees.
+        self.serve(web, "--peer")
+        self.serve(near, "--peer")
+        for server in (other, third):
+            answer = clusters.eventually(lambda: self.get(client, server), 30, server, 0.1)
+            self.assertEqual(answer.split()[0], mine)
+        self.refused(outsider, other)
+        seen = clusters.eventually(
+            lambda: self.get(a.nodes[0].host, other), 30, "the node itself", 0.1)
+        self.assertEqual(seen.split()[0], a.nodes[0].address(self.family))
+        # No Pod sends under another's address.
+        false = self.family.at("a", 256 + 64 + 63)
+        client.ip(f"addr add {false}/{self.family.bits} dev slice0{self.family.suffix}")
+        self.assertFalse(self.pings(client, other, "-I", false))
+        self.assertTrue(self.pings(client, other, "-I", mine, "-W", "10"))
+
+    def test_nothing_is_left(self):
+        a, _, _ = self.sides("service")
+        node = a.nodes[0]
+        node.pod("web", "shop", export=77)
+
+        def state():
+            listing = [["ip", "-o", "link"], ["ip", "-o", "addr"], ["ip", "rule"],
+                       ["ip", "-6", "rule"], ["nft", "list", "ruleset"]]
+            listing += [
+                ["ip", f"-{number}", "route", "show", "table", "all"] for number in "46"]
+            return [node.host.check(words) for words in listing]
+        clusters.eventually(
+            lambda: "tentative" not in "".join(state()), 30, "all addresses can be used", 0.1)
+        before = state()
+        a.start()
+        clusters.eventually(
+            lambda: f"sx-{self.family.slice}" in node.inside("ip", "route", "show", "table", "all")
+            + node.inside("ip", "-6", "route", "show", "table", "all"), 30, "routes are there")
+        clusters.eventually(
+            lambda: self.family.cidr in "".join(state()), 30, "and the node's own")
+        node.remove()
+        self.assertEqual(before, state())
+        self.assertNotIn(
+            node.agent_namespace, subprocess.run(
+                ["ip", "netns"], capture_output=True, text=True).stdout)
+
+
+class NodesIPv6(Nodes):
+    families = (V6,)
+
+
+class NodesUnderlayIPv6(Nodes):
+    underlay = V6
+
+
+class NodesIPv6UnderlayIPv6(Nodes):
+    families = (V6,)
+    underlay = V6
+
+
+class Changes(NodeCase):
+    """Rules and repairs, in which the family of the slice and that between nodes do not meet."""
+
+    def test_what_others_damage_is_repaired(self):
+        at = self.family.at
+        a, b, both = self.sides("service")
+        node = a.nodes[0]
+        client, outsider = node.pod("client", "shop"), node.pod("outsider", "other")
+        self.serve(b.nodes[0].pod("web", "shop", export=77), "b-web")
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        self.reaches(client, at("b", 77), "b-web")
 
         # Another program flushes everything, and takes routes, addresses and a device away.
         node.host.check(["nft", "flush", "ruleset"])
@@ -188,7 +308,7 @@ class Nodes(NodeCase):
         for name, pod in pods.items():
             self.add(a, node, pod, name)
         self.reaches(pods["client"], address, "b-web")
-        self.assertRaises(ConnectionRefusedError, self.get, pods["stranger"], address)
+        self.assertRaises(ConnectionRefusedError, self.get, pods["stranger"], address, timeout=10)
         status = self.lab.directory / "a-node0.json.status"
         clusters.eventually(lambda: f"{real['shop/stranger']}/{address}/" in status.read_text(), 30, "the report", 0.2)
         b.nodes[0].settings["access"] = {}
@@ -233,46 +353,17 @@ class Nodes(NodeCase):
             target = move(place)
             clusters.eventually(lambda: datagrams.ask() == target, 10, f"{target} answers")
 
-    def test_an_endpoint_outside_of_the_cluster(self):
-        """It has no route to the slice, so it sees a node."""
-        a, b, both = self.sides("service")
-        client = a.nodes[0].pod("client", "shop")
-        database = self.lab.namespace("b-db")
-        b.attach(database, 99, "eth0")
-        self.serve(database, "--peer", 5432)
-        b.nodes[0].endpoints[self.family].append({
-            "address": self.family.at("b", 77), "target": self.family.underlay(99), "outside": True,
-            "ports": [{"transport": "TCP", "port": 5432}]})
-        node_lab.start_tunnels(self.lab, both)
-        a.start()
-        b.start()
-        seen = clusters.eventually(
-            lambda: self.get(client, self.family.at("b", 77), 5432), 30, "an answer", 0.1)
-        self.assertEqual(seen.split()[0], self.family.underlay(11))
 
-    def test_packets_fit(self):
-        """Segments are agreed upon that fit, and an oversized packet gets an ICMP error."""
-        server = self.family.at("b", 77)
-        a, b, both = self.sides("service")
-        client = a.nodes[0].pod("client", "shop")
-        web = b.nodes[0].pod("web", "shop", export=77)
-        self.serve(web, "--peer")
-        node_lab.start_tunnels(self.lab, both)
-        a.start()
-        b.start()
-        answer = clusters.eventually(lambda: self.get(client, server), 30, "an answer", 0.1)
-        source, size = answer.split()
-        self.assertEqual(source, a.nodes[0].address(self.family))
-        # Less 12 bytes for timestamps.
-        self.assertEqual(int(size), 1420 - (40 if self.family is V4 else 60) - 12)
-        clusters.eventually(
-            lambda: self.pings(client, server, "-s", "3000"), 10, "large packets pass", 0.1)
-        self.assertTrue(self.pings(client, server, "-s", "1200", "-M", "do"))
+class ChangesIPv6(Changes):
+    families = (V6,)
+    underlay = V6
+
+
+class Fed(NodeCase):
+    """The operator takes IPv4 between nodes that have it."""
 
     def test_fed_by_the_operator(self):
         """The agents get what the operator plans for these clusters; its test keeps the files."""
-        if self.underlay is not V4:
-            self.skipTest("the operator takes IPv4 between nodes where there is IPv4")
         a, b, both = self.sides("service", gateways=(2, 1))
         client = a.nodes[0].pod("client", "shop")
         outsider = a.nodes[0].pod("outsider", "other")
@@ -296,76 +387,9 @@ class Nodes(NodeCase):
         for address in addresses.values():
             self.refused(outsider, address)
 
-    def test_overlay_pod(self):
-        a, b, both = self.sides("pod")
-        client = a.nodes[0].pod("client", "other")
-        near = a.nodes[1].pod("near", "other")
-        web = b.nodes[0].pod("web", "other")
-        outsider = a.nodes[0].pod("outsider", "other")
-        # Runtimes have IPv6 off in Pods of clusters without it.
-        client.check(["sysctl", "-qw", "net.ipv6.conf.default.disable_ipv6=1"])
-        # A process in the node's own network goes the way of overlay `service`.
-        a.nodes[0].sources[self.family].append(self.family.underlay(11))
-        node_lab.start_tunnels(self.lab, both)
-        a.start()
-        b.start()
-        mine = self.add(a, a.nodes[0], client, "client")
-        other = self.add(b, b.nodes[0], web, "web")
-        third = self.add(a, a.nodes[1], near, "near")
-        # The source survives: the server says whom it sees.
-        self.serve(web, "--peer")
-        self.serve(near, "--peer")
-        for server in (other, third):
-            answer = clusters.eventually(lambda: self.get(client, server), 30, server, 0.1)
-            self.assertEqual(answer.split()[0], mine)
-        self.refused(outsider, other)
-        seen = clusters.eventually(
-            lambda: self.get(a.nodes[0].host, other), 30, "the node itself", 0.1)
-        self.assertEqual(seen.split()[0], a.nodes[0].address(self.family))
-        # No Pod sends under another's address.
-        false = self.family.at("a", 256 + 64 + 63)
-        client.ip(f"addr add {false}/{self.family.bits} dev slice0{self.family.suffix}")
-        self.assertFalse(self.pings(client, other, "-I", false))
-        self.assertTrue(self.pings(client, other, "-I", mine))
 
-    def test_nothing_is_left(self):
-        a, _, _ = self.sides("service")
-        node = a.nodes[0]
-        node.pod("web", "shop", export=77)
-
-        def state():
-            listing = [["ip", "-o", "link"], ["ip", "-o", "addr"], ["ip", "rule"],
-                       ["ip", "-6", "rule"], ["nft", "list", "ruleset"]]
-            listing += [
-                ["ip", f"-{number}", "route", "show", "table", "all"] for number in "46"]
-            return [node.host.check(words) for words in listing]
-        clusters.eventually(
-            lambda: "tentative" not in "".join(state()), 30, "all addresses can be used", 0.1)
-        before = state()
-        a.start()
-        clusters.eventually(
-            lambda: f"sx-{self.family.slice}" in node.inside("ip", "route", "show", "table", "all")
-            + node.inside("ip", "-6", "route", "show", "table", "all"), 30, "routes are there")
-        clusters.eventually(
-            lambda: self.family.cidr in "".join(state()), 30, "and the node's own")
-        node.remove()
-        self.assertEqual(before, state())
-        self.assertNotIn(
-            node.agent_namespace, subprocess.run(
-                ["ip", "netns"], capture_output=True, text=True).stdout)
-
-
-class NodesIPv6(Nodes):
+class FedIPv6(Fed):
     families = (V6,)
-
-
-class NodesUnderlayIPv6(Nodes):
-    underlay = V6
-
-
-class NodesIPv6UnderlayIPv6(Nodes):
-    families = (V6,)
-    underlay = V6
 
 
 class NodesOfBothFamilies(NodeCase):

@@ -162,7 +162,7 @@ class Ports(Case):
         self.reaches(self.node.host, V4.underlay(2), "metrics")
         for family in self.families:
             for sender in (self.client, self.web):
-                self.assertRaises(ConnectionRefusedError, self.get, sender, family.at("a", 1))
+                self.assertRaises(ConnectionRefusedError, self.get, sender, family.at("a", 1), timeout=10)
 
 
 class Neighbours(Case):

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from lab import clusters, demo, namespaces
+from lab import clusters, demo
 from lab.clusters import eventually
 
 DEADLINE = 60
@@ -147,8 +147,6 @@ def test_one_variable_lets_changes_pass_without_a_terminal(loopback, monkeypatch
 
 
 def test_explain_on_the_host_of_the_exporter():
-    if reason := namespaces.supported():
-        pytest.skip(f"no traffic without namespaces: {reason}")
     with contextlib.closing(clusters.Lab()) as lab:
         lab.cli("init", "--name", "prod", "--no-passphrase")
         eu = lab.cluster("eu-1")

@@ -6,9 +6,7 @@ import sys
 import threading
 import time
 
-import pytest
-
-from lab import clusters, demo, dns, namespaces
+from lab import clusters, demo, dns
 
 PORT = 8080
 WAIT_SECONDS = 60
@@ -105,8 +103,6 @@ def set_endpoints(cluster, *addresses):
 
 
 def test_no_request_is_lost_while_endpoints_and_exports_change():
-    if reason := namespaces.supported():
-        pytest.skip(f"no traffic without namespaces: {reason}")
     with clusters.Lab() as lab:
         story = demo.Demo(lab, lambda text: None)
         story.form_cluster_set()

@@ -2,8 +2,9 @@
 
 import fcntl
 import os
+import select
+import shlex
 import subprocess
-import time
 import unittest
 
 from lab import clusters, demo
@@ -14,7 +15,7 @@ class Output(unittest.TestCase):
     def setUpClass(cls):
         cls.lab = clusters.Lab(isolated=False)
         cls.addClassCleanup(cls.lab.close)
-        cls.lab.cli("init", "--name", "output", "--out", cls.lab.directory / "admin")
+        cls.lab.init("output")
         cls.peer = cls.lab.cluster("one")
         cls.peer.start(cls.lab.cli("token", "create", "--cluster", "one").strip())
         cls.peer.wait_joined()
@@ -39,8 +40,8 @@ class Output(unittest.TestCase):
         fcntl.fcntl(theirs, fcntl.F_SETPIPE_SZ, 4096)
         os.set_blocking(theirs, False)
         process = subprocess.Popen(command, stdout=theirs)
+        clusters.eventually(lambda: not select.select([], [theirs], [], 0)[1], 60, "the pipe is full")
         os.close(theirs)
-        time.sleep(0.5)  # The pipe is full by now.
         with open(ours, "rb") as reader:
             self.assertEqual(reader.read(), whole)
         self.assertEqual(process.wait(), 0)
@@ -85,7 +86,7 @@ class Output(unittest.TestCase):
         self.assertIn("wrong: [", left[0].read_text())
 
         # Another admin is faster.
-        starling = clusters.binaries() / "starling"
+        starling = shlex.quote(str(clusters.binaries() / "starling"))
         done, left = self.edit(
             f"sed -i s/pay/bank/ \"$1\"\n{starling} apply -f {blue} --yes --peer unix://{self.peer.socket}")
         self.assertEqual((done.returncode, len(left)), (5, 1), done.stderr)

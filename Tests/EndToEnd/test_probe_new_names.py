@@ -5,9 +5,7 @@ import shlex
 
 import pytest
 
-from lab import guides, namespaces
-
-UNSUPPORTED = namespaces.supported()
+from lab import guides
 
 # Answers with the addresses of its arguments in turn, and then stays with the last one.
 NAME_SERVER = r"""
@@ -28,8 +26,6 @@ while True:
 """
 # No route leads to the second address, as to a ClusterIP that kube-proxy does not serve yet.
 ENDPOINT, UNSERVED = "127.0.0.1", "10.96.0.9"
-
-pytestmark = pytest.mark.skipif(bool(UNSUPPORTED), reason=str(UNSUPPORTED))
 
 
 def probe(arguments, *addresses):

@@ -11,12 +11,6 @@ PORT = 3128
 
 
 class BehindAProxy(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        reason = namespaces.supported()
-        if reason:
-            raise unittest.SkipTest(f"no firewall without namespaces: {reason}")
-
     def test_gossip_and_tunnels(self):
         with clusters.Lab() as lab:
             self.start_proxy(lab)
@@ -35,7 +29,7 @@ class BehindAProxy(unittest.TestCase):
             open_.export("shop", "web", 8080, [address], demo.SLICE)
             closed.workload("shop")
 
-            lab.cli("init", "--name", "test", "--out", lab.directory / "admin")
+            lab.init("test")
             seeds = []
             for cluster in (open_, closed):
                 cluster.start(lab.cli("token", "create", "--cluster", cluster.name, *seeds).strip())

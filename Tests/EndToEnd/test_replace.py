@@ -11,7 +11,7 @@ class Replace(unittest.TestCase):
     def setUp(self):
         self.lab = clusters.Lab(isolated=False)
         self.addCleanup(self.lab.close)
-        self.lab.cli("init", "--name", "replace", "--out", self.lab.directory / "admin")
+        self.lab.init("replace")
         self.a = self.peer("a")
         self.b = self.peer("b")
         path = self.lab.directory / "blue.yaml"

@@ -6,14 +6,11 @@ import sys
 import time
 import unittest
 
-from lab import clusters, demo, namespaces
+from lab import clusters, demo
 
 
 class Restarts(unittest.TestCase):
     def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no traffic without namespaces: {reason}")
         self.lab = self.enterContext(clusters.Lab(gateway_processes=dict.fromkeys("abc", 1)))
         demo.Demo(self.lab, lambda text: None).form_cluster_set()
         self.a, self.b, self.c = (self.lab.clusters[name] for name in "abc")

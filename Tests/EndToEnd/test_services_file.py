@@ -6,23 +6,21 @@ import sys
 import time
 import unittest
 
-from lab import clusters, datagram_echo, demo, namespaces
+from lab import clusters, datagram_echo, demo
 
 WEB = {"namespace": "shop", "name": "web", "export": {"slice": demo.SLICE}}
 
 
 class ServicesFile(unittest.TestCase):
     def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no traffic without namespaces: {reason}")
         self.lab = clusters.Lab()
         self.addCleanup(self.lab.close)
         self.story = demo.Demo(self.lab, lambda text: None)
+        self.story.names = ["a", "b"]
         self.story.form_cluster_set()
         path = self.lab.directory / "blue.yaml"
         path.write_text(demo.manifest(self.story.names))
-        self.a, self.b, _ = self.lab.clusters.values()
+        self.a, self.b = self.lab.clusters.values()
         self.a.cli("apply", "-f", path, "--wait", "--yes")
         self.file = self.b.directory / "services.yaml"
         self.assertTrue(self.answers())
@@ -159,9 +157,9 @@ class ServicesFile(unittest.TestCase):
         self.b.write_services()
         address, = self.answers()
 
-        def fetched(port):
-            return self.a.fetch("shop", f"http://{address}:{port}/", timeout=1)[0] == 200
-        clusters.eventually(lambda: fetched(80), 10, "the service's port answers")
+        def fetched(port, timeout=10):
+            return self.a.fetch("shop", f"http://{address}:{port}/", timeout)[0] == 200
+        clusters.eventually(lambda: fetched(80, 1), 10, "the service's port answers")
         self.assertTrue(fetched(81) and fetched(8080))
 
     def test_datagrams_follow_an_endpoint(self):

@@ -12,7 +12,7 @@ import threading
 
 import pytest
 
-from lab import clusters
+from lab import clusters, needs
 
 LIST, SIGN = 11, 13
 
@@ -29,6 +29,7 @@ class Admin:
     """An agent on a socket of its own, and a peer whose root key is in that agent."""
 
     def __init__(self, lab):
+        needs.programs("ssh-agent", "ssh-add", "ssh-keygen")
         self.lab, self.folder = lab, lab.directory
         self.socket = self.folder / "agent"
         self.askpass = self.program("askpass", "exit 1")

@@ -1,6 +1,5 @@
 """Static programs load none of the host's NSS modules, and dynamic ones keep them."""
 
-import os
 import pathlib
 import re
 import signal
@@ -8,7 +7,7 @@ import subprocess
 
 import pytest
 
-from lab import clusters
+from lab import clusters, needs
 
 LINUX = pathlib.Path(__file__).resolve().parents[2] / "Sources" / "support" / "CLinux"
 
@@ -35,14 +34,15 @@ __attribute__((constructor)) static void crash(void) { raise(SIGKILL); }
 
 
 def output(*command):
+    needs.programs(command[0])
     return subprocess.run(command, check=True, capture_output=True, text=True).stdout
 
 
 @pytest.fixture(scope="module")
 def look_up(tmp_path_factory):
     """Runs a lookup without a network, on a host whose nsswitch.conf names the module first, and gives its status."""
-    if os.geteuid() != 0 or subprocess.run(["unshare", "--mount", "--net", "true"]).returncode != 0:
-        pytest.skip("no host of its own without namespaces")
+    needs.mounts()
+    needs.success("have a network namespace", "unshare", "--net", "true")
     folder = tmp_path_factory.mktemp("host")
     (folder / "main.c").write_text(LOOKUPS)
     (folder / "module.c").write_text(MODULE)

@@ -25,7 +25,7 @@ class TextFromOthers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.lab = clusters.Lab(isolated=False)
-        cls.lab.cli("init", "--name", "text", "--out", cls.lab.directory / "admin", "--no-passphrase")
+        cls.lab.init("text")
         cls.peer = cls.lab.cluster("one")
         cls.peer.start(cls.lab.cli("token", "create", "--cluster", "one").strip())
         cls.peer.wait_joined()

@@ -7,13 +7,9 @@ import socket
 
 import pytest
 
-from lab import internet, namespaces
+from lab import internet
 from lab.clusters import eventually
 from lab.internet import WAIT_SECONDS, add_filter
-
-UNSUPPORTED = namespaces.supported()
-
-pytestmark = pytest.mark.skipif(bool(UNSUPPORTED), reason=str(UNSUPPORTED))
 
 
 @pytest.fixture

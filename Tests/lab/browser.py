@@ -5,7 +5,7 @@ import http.client
 import json
 import subprocess
 
-from . import clusters
+from . import clusters, needs
 
 
 def dashboard(cluster):
@@ -20,6 +20,7 @@ def dashboard(cluster):
 
 class Browser:
     def __init__(self, lab):
+        needs.programs("chromedriver")
         self.port, self.session = lab.port(), ""
         lab.processes.append(subprocess.Popen(["chromedriver", f"--port={self.port}", "--silent"]))
         clusters.eventually(lambda: self.call("GET", "/status")["ready"], 60, "chromedriver", 0.1)

@@ -3,6 +3,7 @@
 import pathlib
 import shutil
 import subprocess
+import unittest
 
 SOURCE = pathlib.Path(__file__).with_name("clock.c")
 
@@ -15,6 +16,8 @@ class Clock:
     """`wrapper` goes in front of the command of the process, which may run while the clock is set."""
 
     def __init__(self, lab, name, ahead=0):
+        if not compiler():
+            raise unittest.SkipTest("no C compiler for lab/clock.c")
         library = lab.directory / "clock.so"
         if not library.exists():
             subprocess.run(

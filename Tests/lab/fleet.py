@@ -5,14 +5,11 @@ import os
 import subprocess
 import unittest
 
-from . import clusters, demo, namespaces
+from . import clusters, demo
 
 
 class FleetCase(unittest.TestCase):
     def setUp(self):
-        reason = namespaces.supported()
-        if reason:
-            self.skipTest(f"no traffic without namespaces: {reason}")
         self.lab = clusters.Lab()
         self.addCleanup(self.lab.close)
 
@@ -23,8 +20,8 @@ class FleetCase(unittest.TestCase):
         self.a, self.b, self.c = self.lab.clusters.values()
         clusters.eventually(self.fetch, 20, "the first request", 0.1)
 
-    def fetch(self):
-        return self.a.fetch("shop", f"http://{self.story.address}:8080/", timeout=1)[0] == 200
+    def fetch(self, timeout=1):
+        return self.a.fetch("shop", f"http://{self.story.address}:8080/", timeout)[0] == 200
 
     def apply(self, text, cluster=None):
         return (cluster or self.a).cli("apply", "-f", "-", "--yes", stdin=text)

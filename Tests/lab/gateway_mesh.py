@@ -9,7 +9,7 @@ import signal
 import subprocess
 import tempfile
 
-from . import clusters, gateway_pair, namespaces
+from . import clusters, gateway_pair, namespaces, needs
 
 PORT = 7900
 SLICE = gateway_pair.SLICE
@@ -23,6 +23,8 @@ class Mesh:
     """Namespaces with a gateway each, joined by a bridge; gone, with all that runs there, at the end."""
 
     def __init__(self, names):
+        namespaces.require()
+        needs.programs("openssl")
         self.names = list(names)
         self.prefix = f"stm{os.getpid()}-"
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="starling-mesh-"))

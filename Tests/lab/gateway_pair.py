@@ -7,11 +7,14 @@ import os
 import pathlib
 import subprocess
 
+from . import needs
+
 CLUSTERS = ("a", "b")
 SLICE = "bench"
 
 
 def _openssl(arguments, data=None):
+    needs.programs("openssl")
     return subprocess.run(
         ["openssl"] + arguments, input=data, check=True, capture_output=True).stdout
 

@@ -15,7 +15,7 @@ import threading
 import time
 from typing import Any
 
-from . import clusters, dns, namespaces
+from . import clusters, dns, namespaces, needs
 from .clusters import eventually
 from .namespaces import Namespace
 
@@ -187,6 +187,7 @@ class Site(clusters.Cluster):
 
     def offer(self, name: str = "web") -> None:
         """Starts an echo server for TCP and UDP on the host, and exports it."""
+        needs.header_rewriting()
         if not self.services["services"]:
             self.lab.spawn(self.node, [sys.executable, "-c", ECHO, str(PORT)])
         self.services["services"].append({
@@ -225,6 +226,7 @@ class Internet(clusters.Lab):
     """`core` is the router in the middle. It has no route to private addresses, and does not say so."""
 
     def __init__(self) -> None:
+        namespaces.require()
         super().__init__(isolated=False)
         self.uplinks: list[Uplink] = []
         self.core: Namespace = self.namespace("internet")
@@ -256,7 +258,7 @@ class Internet(clusters.Lab):
     def join(self) -> None:
         """Starts the peers. The others join through the first."""
         first, *others = self.clusters.values()
-        self.cli("init", "--name", "internet", "--out", self.directory / "admin")
+        self.init("internet")
         for site in self.clusters.values():
             site.start()
         eventually(lambda: first.cli("admit", first.name, "--yes"), WAIT_SECONDS, "the first peer is admitted", 0.2)

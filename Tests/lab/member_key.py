@@ -8,7 +8,7 @@ import re
 import subprocess
 import time
 
-from . import clusters
+from . import clusters, needs
 
 PREFIX = b"starling/changeset/v1\0"
 # An Ed25519 private key in PKCS #8 (RFC 8410) is this and its 32 bytes.
@@ -61,6 +61,7 @@ class MemberKey:
 
     def __init__(self, name, seed, peer, file):
         """`peer`: any one that knows the grant. `file`: where the key is kept."""
+        needs.programs("openssl")
         self.name = name
         self.file = file
         self.file.write_text(

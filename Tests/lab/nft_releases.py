@@ -3,6 +3,7 @@
 import pathlib
 import shutil
 
+from . import needs
 from .kube import programs
 from .kube.shell import run
 
@@ -38,4 +39,5 @@ def folder(suite: str) -> pathlib.Path:
         (target / "nft").write_text(
             f'#!/bin/sh\nexec "{loader}" --library-path "{libraries}" "{root}/usr/sbin/nft" "$@"\n')
         (target / "nft").chmod(0o755)
-    return programs.cached(f"nft.{suite}", PACKAGES, make)
+    with needs.download(f"nft of {suite}"):
+        return programs.cached(f"nft.{suite}", PACKAGES, make)

@@ -263,13 +263,3 @@ def start_tunnels(lab, sides, **extra):
             side.gateways[int(number)],
             [str(clusters.binaries() / "starling-gateway"), "--plan", str(path)])
     return processes
-
-
-def reason_to_skip():
-    missing = namespaces.supported()
-    if missing:
-        return missing
-    for name in ("starling-node", "starling-cni", "starling-gateway", "starling-node-feed"):
-        if not (clusters.binaries() / name).exists():
-            return f"{name} is not built"
-    return None

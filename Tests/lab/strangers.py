@@ -1,7 +1,7 @@
 """Hosts that have no key of the ClusterSet and reach a peer's ports."""
 
 import contextlib
-import os
+import random
 import socket
 import ssl
 import struct
@@ -14,12 +14,12 @@ from .member_key import block, write
 
 def forged(cluster_set, count, signatures):
     """A batch of changesets by keys that do not exist, each with this many signatures that do not fit."""
-    batch = b""
+    batch, rng = b"", random.Random(count)
     for number in range(count):
-        body = b"\x08\x01" + block(2, cluster_set) + block(4, os.urandom(32)) + block(
-            5, os.urandom(32)) + b"\x30\x01" + block(7, write("cluster/x/y")) + block(
+        body = b"\x08\x01" + block(2, cluster_set) + block(4, rng.randbytes(32)) + block(
+            5, rng.randbytes(32)) + b"\x30\x01" + block(7, write("cluster/x/y")) + block(
             11, str(number).encode())
-        endorsement = block(2, block(2, os.urandom(63) + b"\0"))
+        endorsement = block(2, block(2, rng.randbytes(63) + b"\0"))
         batch += block(1, block(1, body) + endorsement * signatures)
     return batch
 

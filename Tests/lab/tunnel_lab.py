@@ -62,6 +62,7 @@ class TunnelLab:
     """Namespaces `a` and `b` with a veth pair; gone, with all that runs in them, at the end."""
 
     def __init__(self, offloads=True, mtu=1500):
+        namespaces.require()
         self.prefix = f"stl{os.getpid()}-"
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="starling-tunnel-"))
         self.hosts = {}

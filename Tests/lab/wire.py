@@ -33,9 +33,9 @@ def ask(host: Namespace, address: str, port: int, kind: int = socket.SOCK_STREAM
         return client.recv(100)
 
 
-def answers(host: Namespace, address: str, port: int, kind: int = socket.SOCK_STREAM) -> bool:
+def answers(host: Namespace, address: str, port: int, kind: int = socket.SOCK_STREAM, timeout: float = 1) -> bool:
     try:
-        return ask(host, address, port, kind) == b"hello"
+        return ask(host, address, port, kind, timeout) == b"hello"
     except OSError:
         return False
 
