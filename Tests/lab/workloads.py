@@ -13,7 +13,7 @@ from .installed import HOME, NAMESPACE
 from .kube.cluster import Cluster
 from .kube.node import Node
 from .kube.shell import LabError
-from .kubernetes_api import API, Kubeconfig
+from .kubernetes_api import API
 
 WAIT_SECONDS = 240
 
@@ -53,7 +53,7 @@ class Workloads:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self._api = API(Kubeconfig(cluster.kubeconfig))
+        self._api = API(cluster.access)
 
     def _get(self, path: str) -> Any:
         status, answer = self._api.call("GET", path)

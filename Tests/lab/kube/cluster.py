@@ -1,5 +1,6 @@
 """One cluster: its nodes, and the order in which it starts."""
 
+import functools
 import json
 import pathlib
 from collections.abc import Callable
@@ -50,6 +51,11 @@ class Cluster:
             if not traits.dns.corefile:
                 kube_dns.add_files(node)
 
+    @functools.cached_property
+    def access(self) -> Kubeconfig:
+        """The admin's way to the API server, for requests without kubectl."""
+        return Kubeconfig(self.kubeconfig)
+
     def power_on(self) -> None:
         for node in self._machines:
             node.power_on()
@@ -58,7 +64,7 @@ class Cluster:
         """Sets up a new cluster whose power is on, from the admin's machine. Returns when its DNS answers."""
         for node in self.nodes:
             self._load_images(node)
-        kubeconfig = Kubeconfig(self.kubeconfig)
+        kubeconfig = self.access
         api = API(kubeconfig)
         self._wait("the API server is ready", lambda: api.call("GET", "readyz")[0] == 200)
         self._add_objects()

@@ -17,6 +17,7 @@ AUDIT_LOG = "/var/log/audit.json"
 # They start once the API server answers, which saves their growing pauses between attempts.
 CONTROLLERS = ["kube-controller-manager", "kube-scheduler"]
 AGENTS = ["kubelet", "kube-proxy"]
+NODE_GRACE_SECONDS = 20
 
 
 def pod_range(traits: Traits, node: Node) -> str:
@@ -53,7 +54,7 @@ def add_control_plane(node: Node, traits: Traits, credentials: Credentials) -> N
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
         f"--service-account-key-file={PKI}/accounts.pub", f"--service-account-signing-key-file={PKI}/accounts.key",
         "--authorization-mode=Node,RBAC", "--enable-admission-plugins=NodeRestriction", "--allow-privileged",
-        "--audit-policy-file=/etc/kubernetes/audit.json", f"--audit-log-path={AUDIT_LOG}",
+        "--audit-policy-file=/etc/kubernetes/audit.json", f"--audit-log-path={AUDIT_LOG}", "--audit-log-maxsize=2000",
         "--admission-control-config-file=/etc/kubernetes/admission.json", _version(traits), *traits.api_server_flags])
     flags = {
         "kube-controller-manager": [
@@ -62,6 +63,8 @@ def add_control_plane(node: Node, traits: Traits, credentials: Credentials) -> N
             # It creates an account for each of its 40 controllers, by default with 20 requests a second.
             "--kube-api-qps=200", "--kube-api-burst=200"],
         "kube-scheduler": []}
+    if traits.nodes and not traits.has_default_timings:
+        flags["kube-controller-manager"].append(f"--node-monitor-grace-period={NODE_GRACE_SECONDS}s")
     for name in CONTROLLERS:
         kubeconfig = f"/etc/kubernetes/{name}.conf"
         node.write(kubeconfig, credentials.of_component(f"system:{name}"))
@@ -147,6 +150,8 @@ def add_agents(node: Node, traits: Traits, credentials: Credentials) -> None:
         "clusterDNS": [DNS_SERVICE], "clusterDomain": "cluster.local", "volumePluginDir": "/var/lib/flexvolume",
         "makeIPTablesUtilChains": False, "oomScoreAdj": 0,
         "containerRuntimeEndpoint": f"unix://{traits.runtime_socket}",
+        # A kubelet renews its Lease four times in this period (nodeLeaseRenewIntervalFraction in pkg/kubelet).
+        **({} if traits.has_default_timings else {"nodeLeaseDurationSeconds": NODE_GRACE_SECONDS}),
         # The node shares swap, cgroups and a disk with the machine, whatever they are.
         "failSwapOn": False, "failCgroupV1": False, "imageGCHighThresholdPercent": 100,
         "evictionHard": {"memory.available": "50Mi"}})

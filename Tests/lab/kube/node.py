@@ -80,7 +80,8 @@ class Node:
     def add_component(self, command: Sequence[str], stopped: bool = False) -> None:
         """The component has the name of its program."""
         self.components.append(command[0])
-        self.write(f"/etc/lab/components/{command[0]}", f"exec {shlex.join(command)}\n")
+        # All are Go programs, which then collect garbage half as often (go.dev/doc/gc-guide).
+        self.write(f"/etc/lab/components/{command[0]}", f"export GOGC=200\nexec {shlex.join(command)}\n")
         if stopped:
             self.file(f"/etc/lab/stopped/{command[0]}").touch()
 

@@ -172,6 +172,8 @@ class Traits:
     storage: Storage | None = Storage()
     balancer: Balancer | None = Balancer()
     api_server_flags: Sequence[str] = ()
+    has_default_timings: bool = False
+    """Kubernetes marks a silent node after its usual 50 s, not after 20. A cluster without nodes always does."""
     identity: Identity = Identity()
     is_private: bool = False
     """Other clusters reach only its load balancers, and see its nodes behind one NAT address."""

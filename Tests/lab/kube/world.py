@@ -34,6 +34,8 @@ class World:
         self.clusters = {cluster.name: cluster for cluster in members}
         self.registry: registry.Registry | None = None
         """Clusters with nodes have one, with the images of the programs in STARLING_BIN."""
+        self.archives: pathlib.Path | None = None
+        """The same images, as a folder for `install --from`."""
 
     def environment(self) -> dict[str, str]:
         """The admin's variables. Its kubeconfig, keys and caches are the lab's, so the user's own are safe."""
@@ -101,7 +103,7 @@ def started(described: Sequence[Traits]) -> Iterator[World]:
         stack.enter_context(wires.entered())
         stack.callback(wires.names.close)
         if archives:
-            world.registry = registry.Registry(folder / "registry")
+            world.archives, world.registry = archives, registry.Registry(folder / "registry")
             stack.callback(world.registry.close)
         stack.enter_context(unittest.mock.patch.dict(os.environ))
         world.write_admin_files()
