@@ -41,7 +41,7 @@ def test_nothing_runs_on_the_nodes(pair, lab):
     assert not installed.kubectl(pair[0], "-n", HOME, "get", "daemonsets", "-o", "name")
     for node in lab.clusters[pair[0]].nodes:
         assert "starling" not in node.run("ip", "link")
-    eventually(lambda: installed.starling("doctor", "--context", pair[0]) == 0, 120, "doctor finds nothing", 2)
+    installed.assert_doctor_stays_clean(pair[0])
     client = installed.kubectl(pair[0], "-n", NAMESPACE, "get", "pods", "-l", "app=client", "-o", "name").split()[0]
     source = f"{NAMESPACE}/{client.removeprefix('pod/')}"
     assert installed.starling("explain", "--context", pair[0], installed.name(1), "--from", source) == 0

@@ -78,7 +78,7 @@ def test_each_cluster_has_two_peers_on_two_nodes(pair):
         identities |= set(workloads.identities().values())
     assert len(identities) == 4
     assert {member["node"] for member in json.loads(starling("get", "members", "-o", "json"))} == identities
-    eventually(lambda: starling("doctor"), WAIT_SECONDS, "doctor finds nothing", 2)
+    installed.assert_doctor_stays_clean("eu")
 
 
 def test_an_upgrade_by_helm_loses_no_request(lab, pair):

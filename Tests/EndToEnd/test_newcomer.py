@@ -1,4 +1,4 @@
-"""A third real cluster whose context has the name of a member. The tests run in this order."""
+"""A third real cluster whose context has the name of a member."""
 
 import json
 import os
@@ -59,7 +59,7 @@ def test_a_second_cluster_under_a_used_name_changes_nothing(lab, pair, tmp_path)
             flags = kubeconfig(tmp_path, **contexts)
             assert "the name us belongs to another cluster" in install("--context", "us", *flags, status=status)
             assert "Starling is not installed there" in starling("uninstall", "--context", "us", "--yes", *flags)
-    assert load.failures == []
+    load.assert_no_loss()
     assert everything() == before
 
 
@@ -72,7 +72,7 @@ def test_it_joins_under_the_name_that_the_error_offers_and_leaves_alone(pair, tm
     assert members() == before
 
 
-def test_it_takes_the_place_of_a_lost_cluster(lab, pair, tmp_path):
+def test_it_takes_the_place_of_a_lost_cluster_and_keeps_the_name_when_it_loses_its_peer(lab, pair, tmp_path):
     lab.clusters["us"].close()
     eventually(lambda: members()[1][2] == "dead", 120, "us is missed", 2)
     lost = members()[1][1]
@@ -81,8 +81,6 @@ def test_it_takes_the_place_of_a_lost_cluster(lab, pair, tmp_path):
     assert "eu → us" in output and "us → eu" in output and "sealed the join tokens of us" in output
     assert [(name, state) for name, key, state in members() if key != lost] == [("eu", "alive"), ("us", "alive")]
 
-
-def test_a_cluster_that_lost_its_peer_gets_its_name_back(lab, pair):
     lost = members()[1][1]
     lab.clusters["new"].kubectl("delete", "namespace", HOME)
     eventually(lambda: members()[1][2] in ("left", "dead"), 120, "its peer is missed", 2)

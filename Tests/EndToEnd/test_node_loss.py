@@ -1,6 +1,6 @@
-"""A real cluster loses the nodes of both its peers, one after the other, and later all peers. The tests run in order.
+"""A real cluster loses the nodes of both its peers, one after the other, and later all peers.
 
-`test_install.py` has the loss of one node, and `deploy/bench failover` measures the seconds."""
+`test_power_loss.py` has the loss of one node, and `deploy/bench failover` measures the seconds."""
 
 import subprocess
 
@@ -22,23 +22,23 @@ def eu(lab, bare):
     return lab.clusters["eu"]
 
 
-def test_the_nodes_of_both_peers_lose_power_in_turn(lab, eu):
+def test_the_nodes_of_both_peers_lose_power_in_turn_and_return(lab, eu):
     workloads = Workloads(eu)
     identities = workloads.identities()
     for node in eu.nodes[1:]:
         workloads.concentrate_on(node)
-        disruptions.assert_recovery_in_order(disruptions.lose_power(lab, node))
+        outage = disruptions.lose_power(lab, node)
+        disruptions.assert_recovery_in_order(outage)
+        disruptions.assert_stale_ports_harm_the_twin_too(lab, outage)
+        disruptions.replace_clients(lab)
         assert workloads.identities() == identities
 
-
-def test_peers_and_gateways_spread_when_nodes_return(eu):
-    workloads = Workloads(eu)
     assert {pod.node for pod in workloads.ready(PEERS) + workloads.ready(GATEWAYS)} == {eu.control_plane.name}
     for node in eu.nodes:
         node.power_on()
     for selector in (PEERS, GATEWAYS):
         workloads.wait_until_spread(selector)
-    eventually(lambda: installed.starling("doctor", "--context", "eu") == 0, WAIT_SECONDS, "doctor finds nothing", 3)
+    installed.assert_doctor_stays_clean("eu")
 
 
 def test_a_cluster_without_peers_draws_no_traffic_to_dead_endpoints(lab, eu):

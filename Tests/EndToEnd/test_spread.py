@@ -1,6 +1,6 @@
 """Replicas follow room and losses over three real clusters, under requests to the ordinary name.
 
-The tests run in order. `test_install.py` has the burst on two clusters."""
+`test_routine_changes.py` has the burst on two clusters."""
 
 import json
 import os
@@ -25,6 +25,9 @@ def three(lab):
     contexts = [f"--context={name}" for name in CONTEXTS]
     assert installed.starling("install", *contexts, "--registry", os.environ["STARLING_TEST_REGISTRY"]) == 0
     with spreading.example(CONTEXTS):
+        for context in CONTEXTS:
+            installed.kubectl(context, "-n", NAMESPACE, "expose", "deployment/web", "--name=twin", "--port=80",
+                              "--target-port=8080")
         yield lab
 
 
@@ -34,19 +37,24 @@ def condition(context):
 
 
 def test_a_cluster_with_a_full_quota_bursts_and_takes_its_share_back(three):
-    assert spreading.burst_and_back(CONTEXTS).failures == []
+    spreading.burst_and_back(CONTEXTS).assert_no_loss()
     assert condition("us") == "Placed"
+
+
+def ports_lost_as_with_the_twin(stream):
+    """The ports of requests that went unanswered within a second of one to a plain Service with the same Pods.
+
+    Without ready endpoints, kube-proxy uses Pods that are ending. A SYN to one that has gone stays in the node's
+    conntrack table, and fails a later request from the same port."""
+    times = [one.began for one in stream.control if one.is_unanswered]
+    return {one.source_port for one in stream.requests
+            if one.is_unanswered and any(abs(one.began - began) <= 1 for began in times)}
 
 
 def test_the_others_take_over_from_a_cluster_that_is_cut_off(three):
     spreading.run(CONTEXTS, then="spread 4")
     spreading.wait_for(CONTEXTS, 4, 0, 0)
-    # During the cut, kube-proxy would use Pods of the burst that are ending. A SYN to one that has gone stays in the
-    # node's conntrack table, and fails a later request from the same port: see docs/performance.md.
-    for context in CONTEXTS[1:]:
-        installed.kubectl(context, "-n", NAMESPACE, "wait", "pods", "-l", "app=web", "--for=delete",
-                          f"--timeout={WAIT_SECONDS}s")
-    with spreading.streams("a cut", CONTEXTS):
+    with spreading.streams("a cut", CONTEXTS, control="twin") as cut:
         three.clusters["eu"].cut()
         began = time.monotonic()
         eventually(lambda: [wanted for wanted, _ in spreading.counts(CONTEXTS[1:])] == [2, 2], WAIT_SECONDS,
@@ -62,7 +70,9 @@ def test_the_others_take_over_from_a_cluster_that_is_cut_off(three):
         spreading.wait_for(CONTEXTS, 4, 0, 0)
         for stream in running.streams:
             stream.wait_for_answers("answers from eu", lambda latest: all(one.pod == "eu" for one in latest), 150)
-    assert running.failures == []
+    stale = {stream.title: ports_lost_as_with_the_twin(stream) for stream in cut.streams}
+    running.assert_no_loss(is_excused=lambda stream, one: one.source_port in stale[stream.title])
+    moving.replace_clients(CONTEXTS, NAMESPACE)
 
 
 def test_a_drain_moves_replicas_and_traffic(three, capfd):
@@ -75,7 +85,7 @@ def test_a_drain_moves_replicas_and_traffic(three, capfd):
         running.begin("the end of the drain")
         assert installed.starling("undrain", "eu") == 0
         spreading.wait_for(CONTEXTS, 4, 0, 0)
-    assert running.failures == []
+    running.assert_no_loss()
 
 
 def test_doctor_and_drain_name_a_total_that_cannot_be_met(three, capfd):

@@ -45,6 +45,11 @@ class Results:
     def add_outage(self, event: str, outage: Outage) -> None:
         """Records the seconds from the loss of power. A failed request counts at its start."""
         outbound, inbound = failed(outage.outbound), failed(outage.inbound)
+        # A request from the port of an unanswered one fails with any Service, so those are counted beside the twin's.
+        repeats = disruptions.from_stale_ports(outage.inbound.requests)
+        inbound = [one for one in inbound if one not in repeats]
+        self.figures[f"{event}_inbound_stale_ports"] = len(repeats)
+        self.figures[f"{event}_plain_stale_ports"] = len(disruptions.from_stale_ports(outage.outbound.control))
         times = {
             "last_outbound_failure": max((one.began for one in outbound), default=outage.began),
             "last_inbound_failure": max((one.began for one in inbound), default=outage.began),
@@ -89,7 +94,8 @@ PARTS = {"planned": planned_events, "power": power_losses}
 
 def main(options: argparse.Namespace) -> Figures:
     world.end_on_signals()
-    with _output_on_standard_error(), world.started([Traits("eu", nodes=3), Traits("us")]) as lab:
+    described = [Traits("eu", nodes=3, has_default_timings=True), Traits("us", has_default_timings=True)]
+    with _output_on_standard_error(), world.started(described) as lab:
         disruptions.install_beside_the_control_plane(lab)
         results = Results(lab)
         for name in [options.only] if options.only else PARTS:

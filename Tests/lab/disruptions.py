@@ -6,8 +6,9 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import os
+import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 from . import installed
 from .clusters import eventually
@@ -15,7 +16,8 @@ from .installed import NAMESPACE
 from .kube.cluster import Cluster
 from .kube.node import Node
 from .kube.world import World
-from .request_stream import RequestStream, Streams
+from .request_stream import Request, RequestStream, Streams
+from .shared_install import answer
 from .workloads import CLIENTS, GATEWAYS, PEERS, SERVERS, WAIT_SECONDS, Selector, Workloads
 
 # A stream ends with this many answers in a row, so that it covers the late effects of an event.
@@ -39,14 +41,17 @@ def install_beside_the_control_plane(lab: World) -> None:
         workloads.place(SERVERS, node)
 
 
+def _client(cluster: Cluster) -> str:
+    clients = Workloads(cluster).wait_until_ready(CLIENTS, sum(node.is_on for node in cluster.nodes))
+    return next(pod.name for pod in clients if pod.node == cluster.control_plane.name)
+
+
 @contextlib.contextmanager
-def both_directions(title: str, lab: World, ports: str = "any-ports") -> Iterator[Streams]:
+def both_directions(title: str, lab: World) -> Iterator[Streams]:
     """Runs a stream out of the first cluster and a stream into it. Their clients are on nodes that stay."""
     streams = []
     for index, cluster in enumerate(lab.clusters.values()):
-        client, = (pod for pod in Workloads(cluster).wait_until_ready(CLIENTS, sum(n.is_on for n in cluster.nodes))
-                   if pod.node == cluster.control_plane.name)
-        streams.append(installed.stream(cluster.name, installed.name(1 - index), pod=client.name, ports=ports))
+        streams.append(installed.stream(cluster.name, installed.name(1 - index), pod=_client(cluster)))
     with Streams(title, streams) as running:
         yield running
         for stream in streams:
@@ -57,7 +62,7 @@ def both_directions(title: str, lab: World, ports: str = "any-ports") -> Iterato
 def without_loss(title: str, lab: World) -> Iterator[Streams]:
     with both_directions(title, lab) as running:
         yield running
-    assert not running.failures, "\n".join([f"{title}: requests were lost", *running.failures])
+    running.assert_no_loss()
 
 
 def delete_each_peer(cluster: Cluster, running: Streams) -> None:
@@ -99,6 +104,7 @@ class Outage:
     peer_returned: float
     gateway_returned: float
     outbound: RequestStream
+    """Its control calls the twin of the Service that `inbound` calls."""
     inbound: RequestStream
 
 
@@ -119,10 +125,7 @@ def lose_power(lab: World, node: Node, meanwhile: Callable[[], object] = lambda:
     def has_returned(selector: Selector) -> Callable[[Workloads], bool]:
         return lambda workloads: sum(pod.node != node.name for pod in workloads.ready(selector)) == 2
 
-    # An unanswered connection stays in the conntrack table of the client's node for two minutes, with the dead Pod
-    # that kube-proxy chose (nf_conntrack_tcp_timeout_syn_sent in the kernel's nf_conntrack-sysctl.rst). A connection
-    # from the same port would go to that Pod again, as it would with any Service.
-    streams = both_directions(f"the loss of {node.name}", lab, ports="fresh-ports")
+    streams = both_directions(f"the loss of {node.name}", lab)
     with streams as running, concurrent.futures.ThreadPoolExecutor() as pool:
         running.begin(f"the loss of {node.name}")
         began = time.time()
@@ -138,6 +141,43 @@ def lose_power(lab: World, node: Node, meanwhile: Callable[[], object] = lambda:
     return Outage(began, marked, peer_returned, gateway_returned, outbound, inbound)
 
 
+def from_stale_ports(requests: Sequence[Request]) -> set[Request]:
+    """The failed requests that got the source port of an earlier, unanswered one.
+
+    That one stays in the conntrack table of the client's node for two minutes, with the dead Pod that kube-proxy chose
+    (nf_conntrack_tcp_timeout_syn_sent in the kernel's nf_conntrack-sysctl.rst)."""
+    unanswered = [one for one in requests if one.is_unanswered]
+    return {one for one in requests if one.error
+            and any(earlier.source_port == one.source_port and earlier.began < one.began for earlier in unanswered)}
+
+
+def assert_stale_ports_harm_the_twin_too(lab: World, outage: Outage) -> None:
+    """The kernel repeats a port only now and then, so this repeats some on purpose. The node is still off."""
+    def fails_again(cluster: Cluster, name: str, requests: Sequence[Request]) -> bool:
+        ports = [str(one.source_port) for one in requests if one.is_unanswered][-10:]
+        command = installed.client(cluster.name, installed.PROGRAM, "revisit", name, *ports, pod=_client(cluster))
+        again = [Request.parse(line) for line in subprocess.check_output(command, input="", text=True).splitlines()]
+        count = sum(one.is_unanswered for one in again)
+        print(f"  {name}: {count} of {len(again)} requests from stale ports went unanswered", flush=True)
+        return count > 0
+
+    first, second = lab.clusters.values()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        twin = pool.submit(fails_again, first, installed.PLAIN, outage.outbound.control)
+        inbound = pool.submit(fails_again, second, installed.name(0), outage.inbound.requests)
+        outbound = pool.submit(fails_again, first, installed.name(1), outage.outbound.requests)
+    assert twin.result() or not inbound.result(), "stale ports fail with the exported Service, and not with its twin"
+    assert not outbound.result(), "stale ports fail with a Service that has lost no Pod"
+
+
+def replace_clients(lab: World) -> None:
+    """New Pods have new addresses, so that the stale entries of one test fail no request of the next."""
+    for cluster in lab.clusters.values():
+        cluster.kubectl("-n", NAMESPACE, "delete", "pod", _client(cluster))
+    for index, cluster in enumerate(lab.clusters.values()):
+        answer(cluster.name, installed.name(1 - index), cluster.control_plane.name, count=10)
+
+
 def assert_recovery_in_order(outage: Outage) -> None:
     """Requests out of the cluster did not wait for Kubernetes, and requests into it did not wait for the lost peer."""
     outbound = outage.outbound.requests
@@ -145,4 +185,5 @@ def assert_recovery_in_order(outage: Outage) -> None:
     assert sum(last_failure < one.began < outage.marked for one in outbound) >= FINAL_ANSWERS, (
         f"requests out of the cluster failed until {last_failure - outage.began:.1f} s")
     late = [one for one in outage.inbound.requests if one.began >= outage.peer_returned]
-    assert late and [one for one in late if one.error] == []
+    failed = {one for one in late if one.error} - from_stale_ports(outage.inbound.requests)
+    assert late and not failed, f"requests into the cluster failed after the peer's return: {failed}"

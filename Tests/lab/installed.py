@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import subprocess
+import time
 
 from . import clusters
 from .request_stream import RequestStream, Streams
@@ -13,6 +14,8 @@ HOME, NAMESPACE = "starling-system", "starling-load"
 PROGRAM = pathlib.Path(__file__).with_name("pod_traffic.py").read_text()
 # A container without a request gets the least weight, and on a busy machine almost no processor time.
 RESOURCES = {"requests": {"cpu": "50m"}}
+# The twin of a cluster's exported Service: it has the same Pods, and Starling has no part in it.
+PLAIN = f"plain.{NAMESPACE}.svc.cluster.local."
 
 
 def contexts():
@@ -36,13 +39,28 @@ def findings(context):
     return {finding["code"]: finding for finding in json.loads(done.stdout)["findings"]}
 
 
+def assert_doctor_stays_clean(context, seconds=10):
+    """Waits until `doctor` finds nothing. Then every run has to find nothing, for that time and three runs at least."""
+    def run():
+        done = subprocess.run([clusters.binaries() / "starling", "doctor", "--context", context],
+                              capture_output=True, text=True)
+        if done.returncode:
+            raise RuntimeError(f"doctor from {context} ended with {done.returncode}:\n{done.stdout}{done.stderr}")
+        return True
+    clusters.eventually(run, 240, f"doctor finds nothing from {context}", 1)
+    runs, end = 0, time.monotonic() + seconds
+    while runs < 3 or time.monotonic() < end:
+        time.sleep(1)
+        runs += run()
+
+
 def name(index):
     return f"web-{index}.{NAMESPACE}.svc.clusterset.local"
 
 
-def apply(context, objects):
+def apply(context, objects, namespace=NAMESPACE):
     text = "\n".join(json.dumps(dict(zip(("apiVersion", "kind", "metadata", "spec"), one))) for one in objects)
-    kubectl(context, "-n", NAMESPACE, "apply", "--server-side", "--force-conflicts", "-f", "-", text=text)
+    kubectl(context, "-n", namespace, "apply", "--server-side", "--force-conflicts", "-f", "-", text=text)
 
 
 def deploy(contexts):
@@ -64,8 +82,8 @@ def deploy(contexts):
                     "volumes": [{"name": "tmp", "emptyDir": {}}]}}}),
             ("policy/v1", "PodDisruptionBudget", {"name": "web"}, {
                 "maxUnavailable": 1, "selector": {"matchLabels": labels}}),
-            ("v1", "Service", {"name": f"web-{index}"}, {
-                "selector": labels, "ports": [{"port": 80, "targetPort": 8080}]}),
+            *(("v1", "Service", {"name": service}, {"selector": labels, "ports": [{"port": 80, "targetPort": 8080}]})
+              for service in (f"web-{index}", "plain")),
             ("multicluster.x-k8s.io/v1beta1", "ServiceExport", {"name": f"web-{index}"}, {}),
             ("apps/v1", "DaemonSet", {"name": "client"}, {
                 "selector": {"matchLabels": {"app": "client"}},
@@ -87,8 +105,8 @@ def client(context, *program, pod="ds/client"):
     return ["kubectl", "--context", context, "-n", NAMESPACE, "exec", "-i", pod, "--", "python3", "-c", *program]
 
 
-def stream(context, host, port=80, per_second=10, pod="ds/client", ports="any-ports"):
-    command = client(context, PROGRAM, "ask", host, str(port), str(per_second), ports, pod=pod)
+def stream(context, host, port=80, per_second=10, pod="ds/client"):
+    command = client(context, PROGRAM, "ask", host, str(port), str(per_second), PLAIN, pod=pod)
     return RequestStream(f"{context} to {host.split('.')[0]}", command)
 
 

@@ -25,14 +25,14 @@ def _client(context: str, namespace: str, *program: str) -> list[str]:
 
 def _start_client(context: str, namespace: str) -> None:
     image = os.environ.get("STARLING_TEST_IMAGE", "python:3-slim")
-    installed.kubectl(context, "apply", "--server-side", "-f", "-", text=f"""
-        apiVersion: v1
-        kind: Pod
-        metadata: {{name: client, namespace: {namespace}}}
-        spec:
-          terminationGracePeriodSeconds: 0
-          containers: [{{name: client, image: "{image}", command: [sleep, infinity], resources: {installed.RESOURCES}}}]
-        """)
+    labels = {"app": "client"}
+    container = {"name": "client", "image": image, "command": ["python3", "-c", installed.PROGRAM, "serve"],
+                 "resources": installed.RESOURCES}
+    installed.apply(context, [
+        ("v1", "Pod", {"name": "client", "labels": labels},
+         {"terminationGracePeriodSeconds": 0, "containers": [container]}),
+        ("v1", "Service", {"name": "plain"}, {"selector": labels, "ports": [{"port": 80, "targetPort": 8080}]}),
+    ], namespace)
 
 
 def wait_for_ten_answers(context: str, namespace: str) -> None:
@@ -48,16 +48,19 @@ def _wait_for_cluster(stream: RequestStream, name: str) -> None:
     stream.wait_for_answers(f"answers from {name}", lambda latest: all(one.pod == name for one in latest))
 
 
-def stream(context: str, namespace: str) -> RequestStream:
-    return RequestStream(f"{context} to web", _client(context, namespace, installed.PROGRAM, "ask", "web", "80", "10"))
+def stream(context: str, namespace: str, control: str = "plain") -> RequestStream:
+    command = _client(context, namespace, installed.PROGRAM, "ask", "web", "80", "10", control)
+    return RequestStream(f"{context} to web", command)
 
 
 @contextlib.contextmanager
 def clients(contexts: Sequence[str], namespace: str) -> Iterator[None]:
-    """A namespace of the slice in each cluster, with the Pod `client`."""
+    """A namespace of the slice in each cluster, with the Pod `client`, which also serves the Service `plain`."""
     for context in contexts:
-        installed.kubectl(context, "create", "namespace", namespace)
-        installed.kubectl(context, "label", "namespace", namespace, "starling.dev/slice=default")
+        # That of an earlier test can still be ending.
+        installed.kubectl(context, "wait", f"namespace/{namespace}", "--for=delete", f"--timeout={WAIT_SECONDS}s")
+        metadata = {"name": namespace, "labels": {"starling.dev/slice": "default"}}
+        installed.apply(context, [("v1", "Namespace", metadata, {})])
     try:
         for context in contexts:
             account = ["-n", namespace, "wait", "serviceaccount/default", "--for=create", f"--timeout={WAIT_SECONDS}s"]
@@ -67,6 +70,15 @@ def clients(contexts: Sequence[str], namespace: str) -> Iterator[None]:
     finally:
         for context in contexts:
             installed.kubectl(context, "delete", "namespace", namespace, "--wait=false")
+
+
+def replace_clients(contexts: Sequence[str], namespace: str) -> None:
+    """New Pods have new addresses, so that the stale conntrack entries of one test fail no request of the next."""
+    for context in contexts:
+        installed.kubectl(context, "-n", namespace, "delete", "pod/client")
+        _start_client(context, namespace)
+    for context in contexts:
+        wait_for_ten_answers(context, namespace)
 
 
 def there_and_back(contexts: Sequence[str]) -> Streams:

@@ -13,9 +13,10 @@ from collections.abc import Iterator
 from typing import Any
 
 from . import installed, pod_traffic
-from .clusters import binaries, eventually
+from .clusters import eventually
 from .installed import NAMESPACE
 from .request_stream import WAIT_SECONDS, RequestStream, Streams
+from .shared_install import output
 
 PRE_STOP_SECONDS = 10
 
@@ -32,6 +33,7 @@ class Application:
     is_headless: bool = False
     affinity: str = ""
     revision: int = 0
+    namespace: str = NAMESPACE
 
     @property
     def version(self) -> str:
@@ -41,14 +43,14 @@ class Application:
     @property
     def host(self) -> str:
         """The final dot saves the lookups in a Pod's search domains, which do not reach Starling."""
-        return f"{self.name}.{NAMESPACE}.svc.clusterset.local."
+        return f"{self.name}.{self.namespace}.svc.clusterset.local."
 
     @property
     def port(self) -> int:
         return 8080 if self.is_headless else 80
 
     def kubectl(self, *words: str) -> str:
-        return str(installed.kubectl(self.context, "-n", NAMESPACE, *words))
+        return str(installed.kubectl(self.context, "-n", self.namespace, *words))
 
     def stream_from(self, context: str) -> RequestStream:
         stream: RequestStream = installed.stream(context, self.host, self.port)
@@ -73,11 +75,12 @@ class Application:
                     "terminationGracePeriodSeconds": PRE_STOP_SECONDS, "containers": [server]}}}),
             ("v1", "Service", {"name": self.name}, {
                 "selector": labels, "ports": [{"port": self.port, "targetPort": 8080}],
-                **({"clusterIP": "None"} if self.is_headless else {})})])
+                **({"clusterIP": "None"} if self.is_headless else {})})], self.namespace)
 
     def export(self) -> None:
         metadata = {"name": self.name, "annotations": {"starling.dev/affinity": self.affinity} if self.affinity else {}}
-        installed.apply(self.context, [("multicluster.x-k8s.io/v1beta1", "ServiceExport", metadata, {})])
+        installed.apply(self.context, [("multicluster.x-k8s.io/v1beta1", "ServiceExport", metadata, {})],
+                        self.namespace)
 
     def unexport(self) -> None:
         self.kubectl("delete", "serviceexport", self.name)
@@ -91,7 +94,7 @@ class Application:
 
     def wait_until_nodes_drop_it(self) -> None:
         services = ["get", "nodenetworks", "-o", "jsonpath={.items[*].spec.slices[*].endpoints[*].service}"]
-        eventually(lambda: f"{NAMESPACE}/{self.name}" not in self.kubectl(*services).split(),
+        eventually(lambda: f"{self.namespace}/{self.name}" not in self.kubectl(*services).split(),
                    WAIT_SECONDS, f"no node of {self.context} serves {self.name}", 1)
 
     def wait_until_reachable_from(self, context: str) -> None:
@@ -125,7 +128,7 @@ def deployed(*applications: Application) -> Iterator[None]:
 def without_loss(title: str, *streams: RequestStream) -> Iterator[Streams]:
     with Streams(title, streams) as running:
         yield running
-    assert not running.failures, "\n".join([f"{title}: requests were lost", *running.failures])
+    running.assert_no_loss()
 
 
 def roll_out(count: int, *remote: tuple[Application, str]) -> None:
@@ -172,18 +175,11 @@ def remove_export(count: int, leaving: Application, staying: Application) -> Non
 
 
 def read_slice() -> dict[str, Any]:
-    manifest: dict[str, Any] = json.loads(_starling("get", "slice", "default", "-o", "json"))
+    manifest: dict[str, Any] = json.loads(output("get", "slice", "default", "-o", "json"))
     return manifest
 
 
 def apply_slice(manifest: dict[str, Any], **sections: object) -> None:
     """Applies the manifest with these sections of its `spec` replaced, and waits until the change is in force."""
     changed = manifest | {"spec": manifest["spec"] | sections}
-    _starling("apply", "-f", "-", "--yes", "--wait", text=json.dumps(changed))
-
-
-def _starling(*words: str, text: str = "") -> str:
-    done = subprocess.run([binaries() / "starling", *words], input=text, capture_output=True, text=True)
-    if done.returncode:
-        raise RuntimeError(f"starling {' '.join(words)} ended with {done.returncode}:\n{done.stdout}{done.stderr}")
-    return done.stdout
+    output("apply", "-f", "-", "--yes", "--wait", text=json.dumps(changed))

@@ -1,6 +1,6 @@
-"""Runs in a Pod, with a minimal Python. `serve [VERSION]` answers on port 8080. `ask NAME PORT RATE` starts RATE
-requests a second, each with its own lookup and connection, until its input ends, and prints one line for each request.
-With a further argument `fresh-ports` it uses no source port twice within five minutes.
+"""Runs in a Pod, with a minimal Python. `serve [VERSION]` answers on port 8080. `ask NAME PORT RATE CONTROL`
+starts RATE requests a second, each with its own lookup and connection, and as many to port 80 of the name CONTROL. It
+prints one line for each request, until its input ends. `revisit NAME SOURCE...` sends one from each of these ports.
 `sample NAME` records which Pod answers, over TCP and UDP."""
 
 import os
@@ -13,6 +13,8 @@ CONNECTION_SECONDS = 10
 LONGEST_RUN_SECONDS = 1800
 # The server creates this file when it accepts connections.
 LISTENING = "/tmp/listening"
+# The place of tcpi_total_retrans in struct tcp_info of linux/tcp.h. It counts repeated SYNs too.
+RETRANSMISSIONS = slice(100, 104)
 
 
 def answer(connection, version):
@@ -37,38 +39,53 @@ def serve(version="web"):
         threading.Thread(target=answer, args=(server.accept()[0], version)).start()
 
 
-def request(name, port, source_port):
+def request(role, name, port, source_port=0):
     """Tries one address only: a second attempt would hide a wrong answer of the name server."""
-    began, stage = time.time(), "lookup"
+    began, stage, repeats, lookup = time.time(), "lookup", 0, 0
     try:
-        address = socket.getaddrinfo(name.encode(), port, type=socket.SOCK_STREAM)[0][4][0]
-        stage = f"connection to {address}"
-        source = ("", source_port) if source_port else None
-        with socket.create_connection((address.encode(), port), CONNECTION_SECONDS, source) as connection:
-            stage = f"answer of {address}"
-            connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
-            text = b""
-            while not text.partition(b"\r\n\r\n")[2] and (more := connection.recv(1024)):
-                text += more
-            words = text.decode().split()
+        family, _, _, _, (address, *_) = socket.getaddrinfo(name.encode(), port, type=socket.SOCK_STREAM)[0]
+        lookup = time.time() - began
+        with socket.socket(family) as connection:
+            connection.settimeout(CONNECTION_SECONDS)
+            if source_port:
+                stage = "binding"
+                connection.bind(("", source_port))
+            try:
+                stage = f"connection to {address}"
+                connection.connect((address.encode(), port))
+                stage = f"answer of {address}"
+                connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
+                text = b""
+                while not text.partition(b"\r\n\r\n")[2] and (more := connection.recv(1024)):
+                    text += more
+            finally:
+                source_port = connection.getsockname()[1]
+                info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, RETRANSMISSIONS.stop)
+                repeats = int.from_bytes(info[RETRANSMISSIONS], sys.byteorder)
+        words = text.decode().split()
         outcome = f"ok {words[-2]} {words[-1]}" if "200" in words else f"failed {stage}: empty"
     except OSError as error:
         outcome = f"failed {stage}: {error}"
+    times = f"{began:.3f} {time.time() - began:.3f} {lookup:.3f}"
     # One write, so that the lines of threads do not mix.
-    os.write(1, f"{began:.3f} {time.time() - began:.3f} {outcome}\n".encode())
+    os.write(1, f"{role} {times} {source_port} {repeats} {outcome}\n".encode())
 
 
-def ask(name, port, rate, ports="any-ports"):
+def ask(name, port, rate, control):
     reader = threading.Thread(target=sys.stdin.read, daemon=True)
     reader.start()
     end = time.monotonic() + LONGEST_RUN_SECONDS
     while reader.is_alive():
         if time.monotonic() > end:
             sys.exit(f"the input did not end within {LONGEST_RUN_SECONDS} s")
-        # The ports are below those that the kernel assigns, and follow the clock, so that later runs avoid them too.
-        source_port = 2000 + int(time.time() * 100) % 30_000 if ports == "fresh-ports" else 0
-        threading.Thread(target=request, args=(name, int(port), source_port)).start()
+        for target in (("request", name, int(port)), ("control", control, 80)):
+            threading.Thread(target=request, args=target).start()
         time.sleep(1 / int(rate))
+
+
+def revisit(name, *source_ports):
+    for source_port in source_ports:
+        threading.Thread(target=request, args=("request", name, 80, int(source_port))).start()
 
 
 def sample(name):
@@ -98,4 +115,4 @@ def sample(name):
 
 
 if __name__ == "__main__":
-    {"serve": serve, "ask": ask, "sample": sample}[sys.argv[1]](*sys.argv[2:])
+    {"serve": serve, "ask": ask, "revisit": revisit, "sample": sample}[sys.argv[1]](*sys.argv[2:])

@@ -51,8 +51,8 @@ def example(contexts: Sequence[str]) -> Iterator[None]:
         run(contexts, "Remove the example")
 
 
-def streams(title: str, contexts: Sequence[str]) -> Streams:
-    return Streams(title, [moving.stream(context, NAMESPACE) for context in contexts])
+def streams(title: str, contexts: Sequence[str], control: str = "plain") -> Streams:
+    return Streams(title, [moving.stream(context, NAMESPACE, control) for context in contexts])
 
 
 def burst_and_back(contexts: Sequence[str]) -> Streams:
