@@ -10,7 +10,7 @@ from lab.clusters import eventually
 from lab.databases import ETCD, POSTGRESQL, REDIS, WAIT_SECONDS
 from lab.workloads import GATEWAYS, Workloads
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.clusters()]
 
 
 @pytest.fixture(scope="module")

@@ -1,4 +1,4 @@
-"""No request fails while parts of real clusters restart. `test_install.py` deletes peers and drains a node."""
+"""No request fails while parts of real clusters restart. `test_maintenance.py` deletes peers and drains a node."""
 
 import contextlib
 import os
@@ -7,9 +7,11 @@ import unittest
 import pytest
 
 from lab.installed import HOME, NAMESPACE, Load, contexts, deploy, kubectl, starling
+from lab.shared_install import other_tag, upgrade
 
 
 @pytest.mark.slow
+@pytest.mark.disruptive
 @pytest.mark.usefixtures("with_starling")
 class Disruptions(unittest.TestCase):
     @classmethod
@@ -22,7 +24,7 @@ class Disruptions(unittest.TestCase):
     def without_loss(self):
         with Load(self.pair, self._testMethodName) as load:
             yield
-        self.assertEqual(load.failures, [])
+        load.assert_no_loss()
 
     def wait(self, namespace, workloads):
         kubectl(self.first, "-n", namespace, "rollout", "status", workloads, "--timeout=180s")
@@ -52,16 +54,16 @@ class Disruptions(unittest.TestCase):
     def test_an_upgrade_that_cannot_run_is_undone(self):
         before = self.images()
         with self.without_loss():
-            self.assertEqual(starling("upgrade", "--context", self.first, "--tag", "missing"), 1)
+            self.assertEqual(upgrade([self.first], "missing"), 1)
         self.assertEqual(self.images(), before)
 
     def test_an_upgrade_and_its_rollback(self):
         if not os.environ.get("STARLING_TEST_TAG"):
             self.skipTest("STARLING_TEST_TAG is not set")
-        tag, before = os.environ["STARLING_TEST_TAG"], self.images()
+        tag, before = other_tag(self.first), self.images()
         both = [f"--context={context}" for context in self.pair]
         with self.without_loss():
-            self.assertEqual(starling("upgrade", *both, "--tag", tag), 0)
+            self.assertEqual(upgrade(self.pair, tag), 0)
             self.assertEqual({image.split(":")[-1] for image in self.images()}, {tag})
             self.assertEqual(starling("upgrade", *both, "--rollback"), 0)
         self.assertEqual(self.images(), before)

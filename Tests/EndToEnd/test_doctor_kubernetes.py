@@ -14,6 +14,7 @@ from lab.installed import HOME, NAMESPACE, contexts, deploy, kubectl, name, star
 
 
 @pytest.mark.slow
+@pytest.mark.clusters()
 @pytest.mark.usefixtures("with_starling")
 class Kubernetes(unittest.TestCase):
     """Faults are in the first cluster, and the second one's peer is asked."""

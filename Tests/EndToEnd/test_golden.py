@@ -167,6 +167,7 @@ def test_standalone():
 
 
 @pytest.mark.usefixtures("api_servers")
+@pytest.mark.clusters()
 def test_kubernetes():
     if "STARLING_LAB" not in os.environ:
         pytest.skip("it needs new API servers, and STARLING_TEST_KUBECONFIGS names others")

@@ -1,7 +1,7 @@
 """No request of a constant stream is lost in an ordinary change, on two real clusters.
 
 Each request has its own lookup and connection, and gets one attempt. The servers shut down gracefully, with a preStop
-sleep, as a rollout without loss requires inside one cluster too. `test_install.py` has a short form.
+sleep, as a rollout without loss requires inside one cluster too. `test_routine_changes.py` has a short form.
 STARLING_TEST_ROUNDS sets the number of rollouts and removals."""
 
 import math
@@ -29,12 +29,6 @@ ROUNDS = int(os.environ.get("STARLING_TEST_ROUNDS", "20"))
 FEW = math.ceil(ROUNDS / 7)
 ALLOW_CLIENTS = {
     "name": "clients", "from": {"cluster": "*", "namespace": NAMESPACE}, "to": {"service": f"{NAMESPACE}/*"}}
-
-
-@pytest.fixture(scope="module")
-def pair(with_starling):
-    installed.deploy(with_starling)
-    return with_starling
 
 
 @pytest.fixture

@@ -1,6 +1,6 @@
 """The slice's traffic policy reaches clients that call a Service by its ordinary name, on real clusters.
 
-`test_install.py` moves a Deployment between clusters."""
+`test_routine_changes.py` moves a Deployment between clusters."""
 
 import json
 import subprocess
@@ -11,12 +11,6 @@ from lab import clusters, installed
 from lab.ordinary_changes import Application, deployed, without_loss
 
 pytestmark = pytest.mark.slow
-
-
-@pytest.fixture(scope="module")
-def pair(with_starling):
-    installed.deploy(with_starling)
-    return with_starling
 
 
 def starling(*words, text=None):

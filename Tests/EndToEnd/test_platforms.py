@@ -1,14 +1,13 @@
 """`starling install` on the lab's profiles of platforms, with no flag but --context and --registry."""
 
 import dataclasses
-import hashlib
 import json
 import os
 import subprocess
 
 import pytest
 
-from lab import built_images, clusters, footprint, installed
+from lab import clusters, footprint, installed
 from lab.clusters import eventually
 from lab.installed import HOME, NAMESPACE
 from lab.kube import network
@@ -16,9 +15,8 @@ from lab.kube.client import Client
 from lab.kube.manifests import custom_type, manifest
 from lab.kube.platforms import EKS, GKE, K3S, OPENSHIFT, PROFILES, RKE2, TALOS
 from lab.kube.traits import Balancer, Refusal, Traits
-from lab.kubernetes_api import Kubeconfig
+from lab.traces import AGENT_FOLDERS, OF_KUBERNETES
 from lab.workloads import CLIENTS, PEERS, SERVERS, Workloads
-from test_install import AGENT_FOLDERS, OF_KUBERNETES
 
 PLAIN = Traits("plain")
 WAIT_SECONDS = 300
@@ -46,7 +44,7 @@ def get(cluster, *words):
 
 def everything(cluster):
     """Yields each object with its kind. kubectl would throttle that many requests."""
-    client = Client(Kubeconfig(cluster.kubeconfig))
+    client = Client(cluster.access)
     groups = [f"apis/{group['preferredVersion']['groupVersion']}" for group in client.call("GET", "apis")["groups"]]
     for group in ["api/v1", *groups]:
         for resource in client.call("GET", group)["resources"]:
@@ -83,11 +81,6 @@ def assert_requests_arrive(lab):
             answer = eventually(lambda near=near, words=words: near.kubectl(*words).split(), WAIT_SECONDS,
                                 f"an answer from {far.name} in {near.name}", 1)
             assert answer[-1] in [pod.name for pod in Workloads(far).pods(SERVERS)]
-
-
-def wait_until_doctor_finds_nothing(context):
-    eventually(lambda: starling("doctor", "--context", context)[0] == 0, WAIT_SECONDS,
-               f"doctor finds nothing from {context}", 2)
 
 
 def choices(cluster):
@@ -138,7 +131,7 @@ def test_install_request_doctor_uninstall(start_lab, described):
 
     installed.deploy(list(lab.clusters))
     assert_requests_arrive(lab)
-    wait_until_doctor_finds_nothing(described[-1].name)
+    installed.assert_doctor_stays_clean(described[-1].name)
 
     for name in (one.name for one in described if one is not PLAIN):
         lab.clusters[name].kubectl("-n", NAMESPACE, "delete", "serviceexports", "--all")
@@ -205,20 +198,15 @@ def test_where_agents_are_forbidden_the_gateways_serve_and_an_upgrade_keeps_all_
     assert starling("upgrade", "--context=gke", "--tag", os.environ["STARLING_TEST_TAG"])[0] == 0
     assert choices(gke) == CHOICES["gke"] | {"no agents"}
     assert_requests_arrive(lab)
-    wait_until_doctor_finds_nothing("gke")
+    installed.assert_doctor_stays_clean("gke")
 
 
 @pytest.mark.slow
-def test_images_from_a_folder_reach_rke2_and_not_talos(start_lab, tmp_path):
-    sums = ""
-    for archive in built_images.archives().glob("*.tar"):
-        (tmp_path / archive.name).symlink_to(archive)
-        sums += f"{hashlib.sha256(archive.read_bytes()).hexdigest()}  {archive.name}\n"
-    (tmp_path / "SHA256SUMS").write_text(sums)
-    start_lab(RKE2, TALOS)
-    status, said = starling("install", "--context=talos", "--from", str(tmp_path))
+def test_images_from_a_folder_reach_rke2_and_not_talos(start_lab):
+    folder = start_lab(RKE2, TALOS).archives
+    status, said = starling("install", "--context=talos", "--from", str(folder))
     assert status == 1 and "no shell" in said and "--registry" in said
-    assert starling("install", "--context=rke2", "--from", str(tmp_path))[0] == 0
+    assert starling("install", "--context=rke2", "--from", str(folder))[0] == 0
 
 
 @pytest.mark.slow
@@ -273,7 +261,7 @@ def test_the_addresses_follow_their_services(start_lab):
                             json.dumps({"status": {"loadBalancer": {"ingress": [{"ip": address}]}}}))
         wait_until_known_at(viewer, cluster, new[:1])
     assert_requests_arrive(lab)
-    wait_until_doctor_finds_nothing("gke")
+    installed.assert_doctor_stays_clean("gke")
     assert [Workloads(cluster).pods(PEERS) for cluster in (plain, gke)] == peers
 
 

@@ -13,7 +13,7 @@ from lab.clusters import eventually
 from lab.installed import HOME, NAMESPACE
 from lab.workloads import PEERS, WAIT_SECONDS, Workloads
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.destructive]
 
 PORTS = [{"port": 80, "targetPort": 8080}]
 EXPORT = ("multicluster.x-k8s.io/v1beta1", "ServiceExport")

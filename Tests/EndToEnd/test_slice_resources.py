@@ -1,5 +1,4 @@
-"""Slice objects at real API servers, with peers that have the rights of deploy/kubernetes.
-The tests build on each other."""
+"""Slice objects at real API servers, with peers that have the rights of deploy/kubernetes."""
 
 import json
 import signal
@@ -10,6 +9,8 @@ import pytest
 from lab.clusters import eventually
 from lab.kubernetes_api import install, kubeconfigs
 from lab.kubernetes_lab import SLICE, KubernetesLab
+
+pytestmark = pytest.mark.destructive
 
 
 class Fleet:
@@ -47,6 +48,11 @@ class Fleet:
         except TimeoutError as error:
             raise AssertionError(f"{error}\n{self.get(name)}\n{self.a.log_tail(20)}") from None
 
+    def declare(self, name, number, **spec):
+        """Applies a slice, and waits until it is in force."""
+        self.apply(name, number, **spec)
+        self.wait(name)
+
     def slices(self):
         """The members of each slice, as the other cluster knows them."""
         return {s["name"]: [m["cluster"] for m in s["members"]] for s in self.b.api("/v1/slices")}
@@ -56,8 +62,7 @@ class Fleet:
 
     def outlast_deletions(self):
         """Deletes a slice of its own, by when the peer has decided on all earlier deletions."""
-        self.apply("shop-last", 29)
-        self.wait("shop-last")
+        self.declare("shop-last", 29)
         self.kubectl("delete", "slice", "shop-last")
         self.wait_until_gone("shop-last")
 
@@ -75,6 +80,11 @@ def fleet(api_servers):
         lab.close()
 
 
+@pytest.fixture(scope="module")
+def granted(fleet):
+    fleet.b.cli("grant", "--cluster", "a", "--capability", "slice:shop-*", "--capability", f"slice:{SLICE}")
+
+
 def test_without_a_grant_the_object_says_what_to_run(fleet):
     fleet.apply("shop-1", 21)
     message = fleet.wait("shop-1", "Stalled", reason="NotGranted")["message"]
@@ -90,8 +100,10 @@ def test_the_command_grants_only_slices_of_a_known_cluster(fleet):
         assert done.returncode != 0 and error in done.stderr
 
 
-def test_with_a_grant_it_is_signed_and_changed(fleet):
-    fleet.b.cli("grant", "--cluster", "a", "--capability", "slice:shop-*", "--capability", f"slice:{SLICE}")
+def test_with_a_grant_it_is_signed_and_changed(fleet, request):
+    fleet.apply("shop-1", 21)
+    fleet.wait("shop-1", "Stalled", reason="NotGranted")
+    request.getfixturevalue("granted")
     assert "signer/a" in fleet.b.cli("get", "grants")
     fleet.wait("shop-1", reason="Active")
     assert fleet.slices()["shop-1"] == ["a", "b"]
@@ -105,7 +117,8 @@ def test_with_a_grant_it_is_signed_and_changed(fleet):
     assert fleet.slices()["shop-1"] == ["b"] and "cidr" not in fleet.get("shop-1")["status"]
 
 
-def test_refusals_give_the_reason(fleet):
+def test_refusals_give_the_reason(fleet, granted):
+    fleet.declare("shop-1", 21, members=["b"])
     fleet.apply("billing", 22)
     fleet.apply("shop-2", 23, overlay="vxlan")
     fleet.apply("shop-3", 21)
@@ -118,7 +131,9 @@ def test_refusals_give_the_reason(fleet):
         fleet.kubectl("patch", "slice", "shop-1", "--type=merge", "-p", '{"spec": null}')
 
 
-def test_an_admins_rollback_stays_until_the_spec_is_applied_again(fleet):
+def test_an_admins_rollback_stays_until_the_spec_is_applied_again(fleet, granted):
+    fleet.declare("shop-1", 21)
+    fleet.declare("shop-1", 21, members=["b"])
     fleet.b.cli("rollback", "shop-1", "--yes")
     assert "slice/shop-1/member/a" in fleet.wait("shop-1", "Stalled", reason="Drifted")["message"]
     assert fleet.slices()["shop-1"] == ["a", "b"]
@@ -127,7 +142,8 @@ def test_an_admins_rollback_stays_until_the_spec_is_applied_again(fleet):
     assert fleet.slices()["shop-1"] == ["b"]
 
 
-def test_a_deletion_waits_for_a_peer_and_that_of_a_mirror_signs_nothing(fleet):
+def test_a_deletion_waits_for_a_peer_and_that_of_a_mirror_signs_nothing(fleet, granted):
+    fleet.declare("shop-1", 21, members=["b"])
     fleet.a.kill()
     fleet.kubectl("delete", "slice", "shop-1", SLICE, "--timeout=60s")
     fleet.a.start()
@@ -136,7 +152,8 @@ def test_a_deletion_waits_for_a_peer_and_that_of_a_mirror_signs_nothing(fleet):
     assert SLICE in fleet.slices() and "spec" not in fleet.get(SLICE)
 
 
-def test_a_spec_adopts_a_mirror(fleet):
+def test_a_spec_adopts_a_mirror(fleet, granted):
+    fleet.wait(SLICE, reason="Active")
     uid = fleet.get(SLICE)["metadata"]["uid"]
     fleet.kubectl("apply", "-f", "-", text=fleet.b.cli("get", "slice", SLICE, "-o", "yaml"))
     fleet.wait(SLICE, "InForce")
@@ -144,17 +161,18 @@ def test_a_spec_adopts_a_mirror(fleet):
     assert fleet.get(SLICE)["metadata"]["uid"] == uid and fleet.get(SLICE)["status"]["onDelete"] == "Delete"
 
 
-def test_deleting_the_crd_deletes_no_slice(fleet):
+def test_deleting_the_crd_deletes_no_slice(fleet, granted):
+    fleet.declare("shop-5", 25)
     fleet.kubectl("delete", "crd", "slices.starling.dev", "--timeout=120s")
     install(fleet.lab.kubeconfigs[0])
     fleet.kubectl("wait", "crd/slices.starling.dev", "--for=condition=Established", "--timeout=120s")
     eventually(lambda: fleet.a.kube.call("GET", f"apis/starling.dev/v1alpha1/slices/{SLICE}")[0] == 200,
                120, "the mirror is back", 0.2)
     fleet.outlast_deletions()
-    assert SLICE in fleet.slices()
+    assert {SLICE, "shop-5"} <= set(fleet.slices())
 
 
-def test_the_next_leader_signs_with_the_same_key(fleet):
+def test_the_next_leader_signs_with_the_same_key(fleet, granted):
     fleet.apply("shop-4", 24, members=["a"])
     fleet.wait("shop-4")
     second = fleet.lab.another_peer(fleet.a)
@@ -166,7 +184,8 @@ def test_the_next_leader_signs_with_the_same_key(fleet):
     assert not [each for each in fleet.b.api("/v1/conflicts") if each["subject"].startswith("slice/shop-4")]
 
 
-def test_a_revocation_keeps_the_slices_and_ends_the_signing(fleet):
+def test_a_revocation_keeps_the_slices_and_ends_the_signing(fleet, granted):
+    fleet.declare("shop-4", 24)
     fleet.b.cli("revoke", "signer/a", "--keep", "all", "--yes")
     assert "revoked" in fleet.wait("shop-4", "Accepted", "False", "NotGranted")["message"]
     fleet.apply("shop-4", 24, members=["b"])
@@ -176,7 +195,7 @@ def test_a_revocation_keeps_the_slices_and_ends_the_signing(fleet):
 
 def test_a_cluster_that_is_removed_loses_its_grant(fleet):
     fleet.b.cli("grant", "--cluster", "a", "--capability", "slice:shop-*")
-    fleet.wait("shop-4")
+    fleet.declare("shop-4", 24, members=["b"])
     fleet.b.cli("delete", "cluster", "a", "--force", "--yes")
     states = [g["state"] for g in fleet.b.api("/v1/grants")["grants"] if g["message"].startswith("@signer/a ")]
-    assert states == ["void", "void"] and fleet.slices()["shop-4"] == ["b"]
+    assert set(states) == {"void"} and fleet.slices()["shop-4"] == ["b"]

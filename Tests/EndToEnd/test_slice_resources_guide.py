@@ -8,6 +8,7 @@ from lab import clusters, guides
 
 
 @pytest.mark.slow
+@pytest.mark.clusters()
 def test_slices_with_kubectl(with_starling):
     eu, us = with_starling[:2]
     environment = dict(

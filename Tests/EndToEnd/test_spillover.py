@@ -34,6 +34,7 @@ class Names(FleetCase):
 
 
 @pytest.mark.slow
+@pytest.mark.destructive
 @pytest.mark.usefixtures("with_starling")
 class Pods(unittest.TestCase):
     """Both clusters export the Pods of `installed.deploy` as `api`."""
@@ -113,5 +114,5 @@ class Pods(unittest.TestCase):
         with installed.Load([self.near, self.far], "a restart under access rules") as load:
             kubectl(self.far, "-n", NAMESPACE, "rollout", "restart", "deployment/web")
             self.scale(self.far, 4)
-        self.assertEqual(load.failures, [])
+        load.assert_no_loss()
         self.assertRegex(starling("access"), r"default +web ")

@@ -15,6 +15,7 @@ from .member_key import block, write
 
 NAMESPACE = "shop"
 SLICE = "blue"
+NAMESPACES = {"starling-system": None, NAMESPACE: {"starling.dev/slice": SLICE}}
 EXPORTS_PER_BATCH = 100
 # What a cluster that kubeadm made has.
 COREFILE = """.:53 {
@@ -140,11 +141,17 @@ class KubernetesCluster(clusters.Cluster):
             f"HOSTNAME=peer-{self.index}"]
         super().start(token)
 
+    def clear(self):
+        """Starts to remove what an earlier test left, which takes Kubernetes some seconds."""
+        for namespace in NAMESPACES:
+            self.kube.delete("Namespace", "", namespace)
+        for plural in ("slices", "clusterpeers"):
+            self.kube.call("DELETE", f"apis/starling.dev/v1alpha1/{plural}")
+
     def prepare(self):
         """What an administrator of the cluster sets up before the peer starts, and nothing older."""
-        for namespace, labels in (
-                ("starling-system", None), (NAMESPACE, {"starling.dev/slice": SLICE})):
-            self.kube.delete("Namespace", "", namespace)
+        self.clear()
+        for namespace, labels in NAMESPACES.items():
             clusters.eventually(
                 lambda name=namespace: self.kube.get("Namespace", "", name) is None, 120,
                 f"{namespace} of an earlier run is gone", interval=0.2)
@@ -244,6 +251,8 @@ class KubernetesLab(clusters.Lab):
         for index, kubeconfig in enumerate(self.kubeconfigs):
             cluster = KubernetesCluster(self, chr(ord("a") + index), index, kubeconfig)
             self.clusters[cluster.name] = cluster
+            cluster.clear()
+        for cluster in self.clusters.values():
             cluster.prepare()
             token = self.cli("token", "create", "--cluster", cluster.name, *seeds).strip()
             cluster.start(token)

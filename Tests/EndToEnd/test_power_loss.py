@@ -1,0 +1,68 @@
+"""The node of the leader, a gateway and a server loses power. The tests look at one such loss.
+
+`test_node_loss.py` has several losses, and `deploy/bench failover` measures the seconds."""
+
+import concurrent.futures
+import contextlib
+import types
+
+import pytest
+
+from lab import disruptions, installed
+from lab.clusters import eventually
+from lab.shared_install import answer, members
+from lab.workloads import GATEWAYS, PEERS, Workloads
+
+pytestmark = pytest.mark.disruptive
+
+
+@contextlib.contextmanager
+def without_the_leaders_node(lab):
+    """The block begins when the cluster has recovered. The node returns after it, and has to serve its Pods again."""
+    eu = lab.clusters["eu"]
+    workloads, node = Workloads(eu), eu.nodes[1]
+    workloads.concentrate_on(node)
+    peers = workloads.identities(), members()
+
+    def ask_doctor(context):
+        return eventually(lambda: installed.findings(context).get("PeerDegraded"), 120,
+                          f"doctor names the lost peer from {context}", 1)
+    try:
+        findings = []
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            outage = disruptions.lose_power(
+                lab, node, meanwhile=lambda: findings.extend(pool.submit(ask_doctor, one) for one in lab.clusters))
+        yield types.SimpleNamespace(outage=outage, findings=findings, earlier_peers=peers)
+    finally:
+        node.power_on()
+    assert answer("eu", installed.name(1), node.name, timeout=180).startswith("web-")
+    disruptions.replace_clients(lab)
+
+
+@pytest.fixture(scope="module")
+def loss(lab, pair):
+    with without_the_leaders_node(lab) as record:
+        yield record
+
+
+def test_the_cluster_recovers_by_itself(lab, loss):
+    disruptions.assert_recovery_in_order(loss.outage)
+    workloads = Workloads(lab.clusters["eu"])
+    assert {pod.node for pod in workloads.ready(PEERS) + workloads.ready(GATEWAYS)} == {"eu-1"}
+    assert (workloads.identities(), members()) == loss.earlier_peers
+
+
+def test_doctor_names_the_lost_peer_from_both_clusters(loss):
+    assert [finding.result()["code"] for finding in loss.findings] == ["PeerDegraded"] * 2
+
+
+def test_a_reused_port_fails_only_where_it_does_with_a_plain_service(lab, loss):
+    disruptions.assert_stale_ports_harm_the_twin_too(lab, loss.outage)
+
+
+@pytest.mark.xfail(strict=True, raises=AssertionError,
+                   reason="other clusters call the Pod of a dead node until Kubernetes marks that node")
+def test_requests_into_the_cluster_do_not_wait_for_kubernetes(loss):
+    requests = loss.outage.inbound.requests
+    before = sorted((one for one in requests if one.began < loss.outage.marked), key=lambda one: one.began)
+    assert {one for one in before[-disruptions.FINAL_ANSWERS:] if one.error} <= disruptions.from_stale_ports(requests)
