@@ -41,6 +41,13 @@ class Tiers:
     def full(self) -> None:
         self._gate(*FULL, has_api_servers=self.has_clusters)
 
+    def full_hosts(self) -> None:
+        self._gate(FULL[0], None, has_api_servers=self.has_clusters)
+
+    def full_clusters(self) -> None:
+        if self._build("--debug", *SHIPPED):
+            self._pytest("clusters", FULL[1])
+
     def older_programs(self) -> None:
         if not os.environ.get("STARLING_OLD_BIN"):
             self.run.start("older-programs", "deploy/older-programs", shows_all=True).wait()
@@ -76,7 +83,7 @@ class Tiers:
         if self._build("starling-fuzz", folder=pathlib.Path(".build/release")):
             self.run.start("fuzzer", "deploy/fuzz", "--minutes", "1").wait()
 
-    def _gate(self, hosts: str, clusters: str, has_api_servers: bool) -> None:
+    def _gate(self, hosts: str, clusters: str | None, has_api_servers: bool) -> None:
         linters = self.run.start("linters", "deploy/lint", shows_all=True)
         is_built = self._build("--tests")
         linters.wait()
@@ -89,7 +96,8 @@ class Tiers:
         servers = ["deploy/lab", "--api-servers"] if starts_servers else []
         self._swift("adapters", r"^(?!DaemonTests\.)", *servers).wait(SWIFT_SILENCE_SECONDS)
         self._pytest("hosts", hosts, *SIDE_BY_SIDE)
-        self._pytest("clusters", clusters)
+        if clusters:
+            self._pytest("clusters", clusters)
         cores.wait(SWIFT_SILENCE_SECONDS)
         seeds.wait(SWIFT_SILENCE_SECONDS)
 
@@ -119,6 +127,7 @@ def _numbered(name: str, count: int, work: Callable[..., None]) -> dict[str, Cal
 
 # All of `--all`, in order. Each part builds the programs that it tests.
 PARTS: dict[str, Callable[[Tiers], None]] = {
-    "older-programs": Tiers.older_programs, "full": Tiers.full, "slow-hosts": Tiers.slow_hosts,
+    "older-programs": Tiers.older_programs, "full-hosts": Tiers.full_hosts, "full-clusters": Tiers.full_clusters,
+    "slow-hosts": Tiers.slow_hosts,
     **_numbered("slow-clusters", CLUSTER_PARTS, Tiers.slow_clusters), "fresh-seeds": Tiers.fresh_seeds,
     **_numbered("mutants", MUTANT_PARTS, Tiers.mutants), "release": Tiers.release, "fuzzer": Tiers.fuzzer}
