@@ -5,6 +5,8 @@ import json
 import socket
 import threading
 
+import pytest
+
 from lab import clusters, demo
 from lab.fleet import FleetCase
 
@@ -54,6 +56,7 @@ class Access(FleetCase):
         self.change()
         self.assertEqual(self.allowed(), ["shop", "other", "host"])
 
+    @pytest.mark.full
     def test_a_service_is_a_caller(self):
         self.change(access={"rules": [rule("job") | {"from": {"cluster": "*", "service": "other/job"}}]})
         self.assertEqual(self.allowed(), [])
@@ -62,6 +65,7 @@ class Access(FleetCase):
         self.a.write_services()
         clusters.eventually(lambda: self.allowed() == ["other"], 20, "the service's own namespace alone", 0.1)
 
+    @pytest.mark.full
     def test_the_exporter_refuses_a_cluster_that_does_not_filter(self):
         self.change(access={"rules": [rule("of-c", cluster="c")]})
 
@@ -72,6 +76,7 @@ class Access(FleetCase):
         clusters.eventually(refused_by_b, 20, "b refuses", 0.3)
         clusters.eventually(lambda: "starling-access" in self.shell(self.a.node, "nft list tables").stdout, 20, "the filter is back", 0.3)
 
+    @pytest.mark.full
     def test_no_rule_is_open_while_a_thousand_change(self):
         def rules(turn):
             return [rule("stays", namespace="shop")] + [rule(f"r{turn}-{number}", ports=[1 + number]) for number in range(999)]
@@ -91,6 +96,7 @@ class Access(FleetCase):
                 done.set()
         self.assertEqual(results.result(), {("shop",)})
 
+    @pytest.mark.full
     def test_ipv6_joins_a_running_slice_under_the_same_rules(self):
         for cluster in (self.a, self.b):
             for number, (name, (host, _, _)) in enumerate(cluster.workloads.items()):

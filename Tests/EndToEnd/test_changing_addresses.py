@@ -9,6 +9,8 @@ from lab import api_front, clusters, internet
 from lab.clusters import eventually
 from lab.internet import WAIT_SECONDS
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def net():

@@ -4,11 +4,14 @@ import re
 import time
 import unittest
 
+import pytest
+
 from lab import clock, clusters, demo
 
 DAY, YEAR = 86_400, 365 * 86_400
 
 
+@pytest.mark.full
 class PeersClock(unittest.TestCase):
     def setUp(self):
         self.lab = clusters.Lab()

@@ -12,6 +12,8 @@ import subprocess
 import tempfile
 import unittest
 
+import pytest
+
 from lab import clusters, namespaces, needs
 
 # Of the slice: its CIDR, the cluster's block, the node's address and its chunk.
@@ -308,6 +310,7 @@ class Conformance(unittest.TestCase):
             node.call("DEL", node.configuration("1.0.0"), container=container)
         self.assert_nothing_left()
 
+    @pytest.mark.full
     def test_killed_before_every_change_to_the_kernel(self):
         """SIGKILL at the n-th message to the kernel or the agent, at the n-th file that goes, for every
         n there is; then what a runtime does: DEL, or ADD once more, or GC."""
@@ -372,6 +375,7 @@ class Conformance(unittest.TestCase):
         self.assertFalse(pathlib.Path(f"/run/netns/{node.agent_namespace}").exists())
 
 
+@pytest.mark.full
 class ConformanceIPv6(Conformance):
     addresses = IPV6
 

@@ -10,6 +10,8 @@ import subprocess
 import time
 import unittest
 
+import pytest
+
 from benches import gossip
 from lab import clusters, demo, needs
 
@@ -260,6 +262,7 @@ class TwoPeers(unittest.TestCase):
             self.assertEqual(a.api("/v1/conflicts"), [])
             self.assertEqual(b.api("/v1/conflicts"), [])
 
+    @pytest.mark.full
     def test_a_backup_brings_back_what_all_have_lost(self):
         """Peers that keep their keys alone cannot vouch for one another, and change nothing."""
         with clusters.Lab(isolated=False) as lab:
@@ -312,6 +315,7 @@ class TwoPeers(unittest.TestCase):
                     ("seeds", f"{other.address}:{other.gossip_port}".encode())):
                 database.execute("INSERT OR REPLACE INTO meta VALUES (?, ?)", (key, value))
 
+    @pytest.mark.full
     def test_peers_of_one_cluster_are_all_vouched_for(self):
         with clusters.Lab(isolated=False) as lab:
             a, b = self.form(lab)

@@ -5,6 +5,8 @@ import os
 import pathlib
 import urllib.parse
 
+import pytest
+
 from lab import browser, clusters, demo, fleet
 
 TAB, ENTER = "\ue004", "\ue007"
@@ -24,6 +26,7 @@ class Dashboard(fleet.FleetCase):
         with self.assertRaises(ConnectionRefusedError):
             http.client.HTTPConnection("127.0.0.2", url.port).connect()
 
+    @pytest.mark.full
     def test_it_follows_changes_and_faults(self):
         self.form()
         page = browser.Browser(self.lab)
@@ -52,6 +55,7 @@ class Dashboard(fleet.FleetCase):
         self.a.start()
         clusters.eventually(lambda: not page.evaluate("$('error').textContent"), 40, "the page recovers", 0.1)
 
+    @pytest.mark.full
     def test_old_reports_look_old(self):
         self.lab.gateway_processes = {"b": 2}
         self.form()

@@ -3,6 +3,8 @@
 import collections
 import subprocess
 
+import pytest
+
 from lab import clusters, node_lab
 from test_nodes import NodeCase
 
@@ -75,6 +77,7 @@ class Diversions(NodeCase):
         self.assertNotEqual(subprocess.run(node.host.command(TABLE), capture_output=True).returncode, 0)
 
 
+@pytest.mark.full
 class DiversionsIPv6(Diversions):
     families = (node_lab.V6,)
     cluster_ip = "fd96::20"

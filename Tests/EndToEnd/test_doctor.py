@@ -5,6 +5,8 @@ import re
 import signal
 import subprocess
 
+import pytest
+
 from lab import clock, clusters, demo, fleet
 
 
@@ -37,6 +39,7 @@ class Doctor(fleet.FleetCase):
         self.expect()
         clusters.eventually(self.fetch, 20, "a request after the cure", 0.1)
 
+    @pytest.mark.full
     def test_hosts(self):
         self.form()
         self.expect()
@@ -57,6 +60,7 @@ class Doctor(fleet.FleetCase):
         self.block(self.a, "udp dport 53 drop")
         self.cure("NameServerSilent", "a")
 
+    @pytest.mark.full
     def test_paths(self):
         self.form()
         for rule, code in [
@@ -74,6 +78,7 @@ class Doctor(fleet.FleetCase):
         narrow(1300)
         self.cure("PathMTULow", "c", lambda: narrow(1500))
 
+    @pytest.mark.full
     def test_services(self):
         self.form()
         web, = self.b.services["services"]
@@ -110,6 +115,7 @@ class Doctor(fleet.FleetCase):
         new.start()
         clusters.eventually(lambda: "NotJoined" in new.cli("doctor", check=False).stdout, 20, "NotJoined", 0.1)
 
+    @pytest.mark.full
     def test_processes(self):
         self.lab.gateway_processes = {"b": 2}
         self.lab.clocks["a"] = wrong = clock.Clock(self.lab, "a")
@@ -123,6 +129,7 @@ class Doctor(fleet.FleetCase):
         wrong.set(30)
         self.cure("ClockOffset", "a", lambda: wrong.set(0))
 
+    @pytest.mark.full
     def test_the_cure_for_a_silent_peer_fits_the_evidence(self):
         def wait(evidence, command, witnesses=""):
             def match():
@@ -148,6 +155,7 @@ class Doctor(fleet.FleetCase):
              r"[ab] last heard \w+ \d+ (s|min) ago.*no tunnel from a, b answers")
         clusters.eventually(lambda: "No peer of c is heard" in self.a.cli("status"), 60, "a warning", 0.2)
 
+    @pytest.mark.full
     def test_a_gateway_that_dies_with_its_peer_is_found_from_the_other_side(self):
         self.lab.gateway_processes = {"b": 2}
         self.form()
@@ -168,6 +176,7 @@ class Doctor(fleet.FleetCase):
         self.assertIn("from gateway 0 to gateway 1 of b", dead["title"])
         self.assertIn(f"allow UDP to {self.b.address}:7901", dead["fix"])
 
+    @pytest.mark.full
     def test_a_cluster_with_two_peers(self):
         self.form()
         second = self.lab.cluster("c2")
@@ -184,6 +193,7 @@ class Doctor(fleet.FleetCase):
         self.assertRegex(self.a.cli("get", "clusters"), r"c +alive +1/2")
         self.cure("PeerDegraded", "c", second.start)
 
+    @pytest.mark.full
     def test_settings_of_a_peer(self):
         self.form()
         self.restart(self.b, standalone={"dns": {"listen": ["127.0.0.1:53"]}})
@@ -201,6 +211,7 @@ class Doctor(fleet.FleetCase):
         self.restart(self.c, standalone={"dns": {"listen": ["127.0.0.1:53"], "clients": "all"}})
         self.cure("ResolverNotForwarding", "c", lambda: resolver.write_text("nameserver 127.0.0.1\n"))
 
+    @pytest.mark.full
     def test_a_full_disk(self):
         self.form()
         data = self.c.directory / "data"

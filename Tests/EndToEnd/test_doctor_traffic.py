@@ -7,7 +7,11 @@ import shutil
 import socket
 import sys
 
+import pytest
+
 from lab import clusters, demo, fleet, internet
+
+pytestmark = pytest.mark.full
 
 WAIT_SECONDS = 90
 

@@ -6,6 +6,8 @@ import threading
 import time
 import unittest
 
+import pytest
+
 from lab import clusters, demo
 
 
@@ -56,6 +58,7 @@ class Drain(unittest.TestCase):
         host = lab.clusters[name].workloads["shop"][0]
         return lab.spawn(host, [sys.executable, str(demo.WEB), "8080", f"hello from cluster {name}"])
 
+    @pytest.mark.full
     def test_no_request_fails_when_a_cluster_is_drained(self):
         with clusters.Lab() as lab:
             story = demo.Demo(lab, lambda text: None)

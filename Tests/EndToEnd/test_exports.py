@@ -4,6 +4,8 @@ import json
 import sys
 import unittest
 
+import pytest
+
 from lab import clusters, demo
 from lab.member_key import MemberKey, block, write
 
@@ -68,6 +70,7 @@ class Exports(unittest.TestCase):
         self.assertEqual((service["type"], service["ports"][0]["name"]), ("ClusterSetIP", "http"))
         self.assertEqual(service["exporters"][1]["endpoints"], [], "an address outside of its block")
 
+    @pytest.mark.full
     def test_a_cluster_exports_as_many_services_as_the_slice_allows(self):
         self.limit()
         for name in ("one", "two", "three"):

@@ -13,6 +13,8 @@ import tempfile
 import threading
 import unittest
 
+import pytest
+
 import crash_points
 from lab import clusters, demo, needs
 
@@ -123,6 +125,7 @@ class DataDirectory(unittest.TestCase):
         self.assertEqual(self.a.api("/v1/conflicts"), [])
         self.assertEqual(self.b.api("/v1/conflicts"), [])
 
+    @pytest.mark.full
     def test_any_one_row_may_be_damaged(self):
         """SQLite sees nothing wrong, and one of the rows is the peer's own grant."""
         def query(*statement):
@@ -163,6 +166,7 @@ class DataDirectory(unittest.TestCase):
         self.assertIn(reason, self.a.log_tail(1))
 
 
+@pytest.mark.full
 class KilledPeer(unittest.TestCase):
     @staticmethod
     def sign(lab, peer, name):

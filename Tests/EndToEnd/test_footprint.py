@@ -153,6 +153,7 @@ def test_a_host_gets_only_what_the_page_lists_and_gets_rid_of_it(sites):
 
 
 @pytest.mark.parametrize("is_old", [False, True], ids=["this machine", "as Debian 11"])
+@pytest.mark.full
 def test_forwarding_opens_nothing_else(sites, is_old):
     """The neighbours of b have routes through it: one on its outer link, one on the link of its guests."""
     a, b, lab = sites.a, sites.b, sites.lab
@@ -208,6 +209,7 @@ def test_forwarding_opens_nothing_else(sites, is_old):
 
 
 @pytest.mark.parametrize("sites", [None, {"a": 1, "b": 1}], ids=["in peers", "gateway processes"], indirect=True)
+@pytest.mark.full
 def test_no_packet_leaves_outside_a_tunnel(sites):
     a, b = sites.a, sites.b
     for site in (a, b):
@@ -294,6 +296,7 @@ def test_a_port_that_is_not_exported_never_answers(sites):
     sites.works()
 
 
+@pytest.mark.full
 def test_addresses_and_links_that_come_late(sites):
     a, b = sites.a, sites.b
     b.settings["gateway"] = {"listen": "192.0.2.99:7900", "advertise": ["192.0.2.99:7900"]}
@@ -321,6 +324,7 @@ def test_addresses_and_links_that_come_late(sites):
     assert state(a)["net.ipv4.conf.eth0.forwarding"] == "0"
 
 
+@pytest.mark.full
 def test_a_range_that_is_the_hosts_own_network_is_left_alone(sites):
     a = sites.a
     sites.join()
@@ -340,6 +344,7 @@ def test_a_range_that_is_the_hosts_own_network_is_left_alone(sites):
 
 
 @pytest.mark.parametrize("sites", [None, {"a": 2, "b": 1}], ids=["in peers", "gateway processes"], indirect=True)
+@pytest.mark.full
 def test_a_removed_ipv6_range_leaves_the_host_and_its_names(sites):
     a, b = sites.a, sites.b
     b.services["services"][0]["endpoints"].append({"address": "fd64::2"})
@@ -376,6 +381,7 @@ def test_a_name_server_on_all_addresses(sites):
     assert a.resolve("shop", "ns.dns.slice.local") == ("NOERROR", [a.workloads["shop"][2]])
 
 
+@pytest.mark.full
 def test_a_slice_may_not_overlap_a_route_at_the_end_of_a_long_table(sites):
     sites.a.node.ip("addr add 2001:db8::a/64 dev eth0 nodad")
     for number in range(100, 200):

@@ -7,8 +7,12 @@ import sys
 import time
 import unittest
 
+import pytest
+
 from lab import clusters, demo
 from streams import Datagrams, Stream
+
+pytestmark = pytest.mark.full
 
 STREAM, PORT = "stream.shop.svc.slice.local", 9000
 

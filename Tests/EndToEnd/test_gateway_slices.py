@@ -11,6 +11,8 @@ import pytest
 from lab import clusters, demo
 from streams import Datagrams, Stream
 
+pytestmark = pytest.mark.full
+
 PORT = 9100
 STREAM = "stream.shop.svc.slice.local"
 # Every gateway a process of its own.

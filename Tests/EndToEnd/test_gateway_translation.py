@@ -3,6 +3,8 @@ Pods have no route to the slice. Cluster b has nodes."""
 
 import sys
 
+import pytest
+
 import test_nodes
 from lab import clusters, datagram_echo, node_lab
 
@@ -54,6 +56,7 @@ class Translation(test_nodes.NodeCase):
     def answers(self, gateway, count=30):
         return {self.get(self.client, gateway, WEB, timeout=10) for _ in range(count)}
 
+    @pytest.mark.full
     def test_members_call_imports_at_the_gateways(self):
         self.start_remote_servers()
         self.write(imports=[self.imported(WEB, "TCP", 80, 77, 78), self.imported(ECHO, "UDP", 53, 77)])
@@ -127,6 +130,7 @@ class Translation(test_nodes.NodeCase):
         clusters.eventually(lambda: f"{other}/{self.family.at('b', 77)}/" in status.read_text(), 30, "the report", 0.2)
 
 
+@pytest.mark.full
 class TranslationIPv6(Translation):
     families = (V6,)
     underlay = V6

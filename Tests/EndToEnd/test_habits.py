@@ -2,7 +2,11 @@
 
 import subprocess
 
+import pytest
+
 from lab import clusters, demo, fleet, needs
+
+pytestmark = pytest.mark.full
 
 GREEN = demo.manifest("ab").replace("blue", "green").replace("10.11.", "10.12.").replace("shop", "pay")
 

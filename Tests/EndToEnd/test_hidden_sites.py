@@ -7,6 +7,8 @@ import pytest
 from lab import internet
 from lab.clusters import eventually
 
+pytestmark = pytest.mark.full
+
 WAIT = internet.WAIT_SECONDS
 
 

@@ -8,6 +8,8 @@ import subprocess
 import threading
 import unittest
 
+import pytest
+
 from lab import clusters, needs
 
 LOCALHOST = "127.0.0.1"
@@ -154,6 +156,7 @@ class HostileAPI(unittest.TestCase):
             self.assertGreater(self.closed("metrics", "replaced"), 0)
             self.assertGreater(self.closed("network", "replaced"), 0)
 
+    @pytest.mark.full
     def test_a_client_that_sends_too_much_reads_why(self):
         body = bytes(4 << 20)
         for connection in ("close", "keep-alive") * 20:
@@ -177,6 +180,7 @@ class HostileAPI(unittest.TestCase):
             lambda: self.a.metric(name, labels) >= answered + 30, 20, "the peer has noticed them")
         self.assertNotIn(b"request failed", log.read_bytes()[before:])
 
+    @pytest.mark.full
     def test_bodies_that_never_end_take_bounded_memory(self):
         def resident():
             return self.a.metric("process_resident_memory_bytes") / (1 << 20)

@@ -4,6 +4,8 @@ import random
 import time
 import unittest
 
+import pytest
+
 from lab import clusters
 from lab.member_key import MemberKey, block, floor, write
 
@@ -41,6 +43,7 @@ class HostileMember(unittest.TestCase):
         time.sleep(0.2)
         return peer.metric("starling_state_steps")
 
+    @pytest.mark.full
     def test_floors_and_siblings_cost_what_they_weigh(self):
         before = self.steps(self.one)
         sent, rng = 0, random.Random(3)
@@ -63,6 +66,7 @@ class HostileMember(unittest.TestCase):
             "    - {cluster: one, namespaces: [shop]}\n    - {cluster: two, namespaces: [shop]}\n")
         self.two.cli("apply", "-f", slice_, "--yes", "--wait")
 
+    @pytest.mark.full
     def test_small_nodes_count_as_the_memory_that_they_take(self):
         outcomes = []
         for number in range(0, 200, 20):

@@ -4,9 +4,13 @@ import struct
 import time
 import unittest
 
+import pytest
+
 from lab import clusters, demo, needs
 from lab.member_key import block
 from lab.strangers import Stranger, flood, forged, introduction
+
+pytestmark = pytest.mark.full
 
 
 class Strangers(unittest.TestCase):

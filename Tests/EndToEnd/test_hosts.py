@@ -4,7 +4,11 @@ import errno
 import sys
 import unittest
 
+import pytest
+
 from lab import clusters, demo, dns, namespaces
+
+pytestmark = pytest.mark.full
 
 
 class Hosts(unittest.TestCase):

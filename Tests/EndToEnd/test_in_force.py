@@ -9,10 +9,13 @@ import sys
 import tempfile
 import unittest
 
+import pytest
+
 from lab import clusters, demo
 
 
 class InForce(unittest.TestCase):
+    @pytest.mark.full
     def test_the_first_request_after_the_wait_succeeds(self):
         for _ in range(3):
             with clusters.Lab() as lab:
@@ -44,6 +47,7 @@ class InForce(unittest.TestCase):
                 status = json.loads((lab.clusters["a"].directory / "gateway.json.status").read_text())
                 self.assertEqual({tunnel["cluster"] for tunnel in status["tunnels"]}, set(members[1:]))
 
+    @pytest.mark.full
     def test_a_dead_member_is_named(self):
         with clusters.Lab() as lab:
             demo.Demo(lab, lambda text: None).form_cluster_set()
@@ -90,6 +94,7 @@ class InForce(unittest.TestCase):
         self.assertIn(name, json.loads(done.stdout)["inForce"]["missing"])
         clusters.eventually(lambda: "quarantined" in lab.clusters[name].cli("log"), 30, "the log marks it", 0.2)
 
+    @pytest.mark.full
     def test_rules_that_the_kernel_does_not_load_are_not_in_force(self):
         tools = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (tools / "nft").write_text(
@@ -115,6 +120,7 @@ class InForce(unittest.TestCase):
             (tools / "broken").unlink()
             clusters.eventually(lambda: "quarantined" not in lab.clusters["b"].cli("log"), 30, "it recovers again", 0.2)
 
+    @pytest.mark.full
     def test_a_cluster_whose_gateway_does_not_start_is_named_also_after_a_restart(self):
         with clusters.Lab() as lab:
             demo.Demo(lab, lambda text: None).form_cluster_set()

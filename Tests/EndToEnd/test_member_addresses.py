@@ -2,6 +2,8 @@
 
 import contextlib
 
+import pytest
+
 import test_nodes
 from lab import callers, clusters, node_lab
 from lab.callers import expect_caller, expect_datagrams
@@ -89,6 +91,7 @@ class Members(MemberCase):
             expect_caller(node.host, remote, family.at("b", 70), family.at("a", 74))
             expect_caller(node.host, other_node, family.at("a", 72), family.at("a", 73))
 
+    @pytest.mark.full
     def test_datagrams_follow_the_address(self):
         """Gossip protocols send from their one port for ever, in both directions."""
         self.start("service")
@@ -131,6 +134,7 @@ class Members(MemberCase):
             expect_datagrams(own, other, family.at("b", 70), family.at("a", 40))
 
 
+@pytest.mark.full
 class LinkedMembers(MemberCase):
     """Overlay `pod`, in which a Pod has a link to one slice."""
 

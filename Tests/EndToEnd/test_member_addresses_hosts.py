@@ -10,6 +10,8 @@ from lab.callers import expect_caller, expect_datagrams
 from lab.fleet import FleetCase
 from lab.kube import programs
 
+pytestmark = pytest.mark.full
+
 KINDS = ("A", "AAAA")
 PORTS = [{"name": "peer", "port": 2380}, {"name": "gossip", "port": 53, "targetPort": 5300, "protocol": "UDP"}]
 

@@ -6,7 +6,11 @@ import struct
 import time
 import unittest
 
+import pytest
+
 from lab import clusters, demo, dns
+
+pytestmark = pytest.mark.full
 
 
 def send_from_port_zero(server, name):

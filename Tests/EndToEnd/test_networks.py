@@ -64,6 +64,7 @@ def test_sites_behind_masquerading_go_direct_and_keep_their_connections(net):
         exchange(connection, LARGE)
 
 
+@pytest.mark.full
 def test_routers_without_a_firewall_are_punched_too(net):
     """Such a router tracks a hello that comes too early, and then gives its own site another port."""
     _, b, c, routers = masqueraded(net)
@@ -74,6 +75,7 @@ def test_routers_without_a_firewall_are_punched_too(net):
     b.wait_for_answer(size=LARGE)
 
 
+@pytest.mark.full
 def test_offices_behind_nats_that_change_ports_meet_at_a_distant_site(net):
     net.site("a", delay=0.03)
     here, there = ([net.site(f"{name}{number}", router) for number in range(4)]
@@ -86,6 +88,7 @@ def test_offices_behind_nats_that_change_ports_meet_at_a_distant_site(net):
     wait_for_way(there[1], there[0], "udp")
 
 
+@pytest.mark.full
 def test_a_flow_that_a_router_mishandles_is_left_for_another_port(net):
     """Whatever began in the last seconds stays broken, as on a router that forwarded before its NAT was ready."""
     a, b = net.site("a"), net.site("b", router := net.router("r"))
@@ -106,6 +109,7 @@ def test_a_flow_that_a_router_mishandles_is_left_for_another_port(net):
 
 
 @pytest.mark.parametrize("other", ["tcp", "relay c"])
+@pytest.mark.full
 def test_a_path_that_drops_large_datagrams_is_left_and_taken_again(net, other):
     a, b = net.site("a"), net.site("b")
     if other == "tcp":
@@ -122,6 +126,7 @@ def test_a_path_that_drops_large_datagrams_is_left_and_taken_again(net, other):
         wait_for_way(a, b, "udp", lambda: exchange(connection, LARGE))
 
 
+@pytest.mark.full
 def test_ipv6_packets_cross_a_path_that_is_too_narrow_for_them(net):
     a, b = net.site("a", families=(4, 6)), net.site("b", families=(4, 6))
     add_filter(net.core, "udp dport 7900 udp length > 700 drop")
@@ -142,6 +147,7 @@ def test_ipv6_packets_cross_a_path_that_is_too_narrow_for_them(net):
     eventually(echoes, WAIT_SECONDS, "a large datagram comes back", 0.1)
 
 
+@pytest.mark.full
 def test_a_slow_line_is_not_refused(net):
     a, b = net.site("a"), net.site("b", delay=0.03)
     b.offer()
@@ -165,6 +171,7 @@ def test_a_slow_line_is_not_refused(net):
 
 
 @pytest.mark.parametrize("listen", ["0.0.0.0:7900", "[::]:7900"])
+@pytest.mark.full
 def test_a_gateway_answers_from_the_address_that_was_asked(net, listen):
     a, b = net.site("a"), net.site("b", net.router("r"))
     second = f"203.0.113.{a.uplink.first + 5}"

@@ -7,6 +7,8 @@ import subprocess
 import sys
 import unittest
 
+import pytest
+
 from lab import clusters, datagram_echo, node_lab
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -233,19 +235,23 @@ class Nodes(NodeCase):
                 ["ip", "netns"], capture_output=True, text=True).stdout)
 
 
+@pytest.mark.full
 class NodesIPv6(Nodes):
     families = (V6,)
 
 
+@pytest.mark.full
 class NodesUnderlayIPv6(Nodes):
     underlay = V6
 
 
+@pytest.mark.full
 class NodesIPv6UnderlayIPv6(Nodes):
     families = (V6,)
     underlay = V6
 
 
+@pytest.mark.full
 class Changes(NodeCase):
     """Rules and repairs, in which the family of the slice and that between nodes do not meet."""
 
@@ -388,10 +394,12 @@ class Fed(NodeCase):
             self.refused(outsider, address)
 
 
+@pytest.mark.full
 class FedIPv6(Fed):
     families = (V6,)
 
 
+@pytest.mark.full
 class NodesOfBothFamilies(NodeCase):
     families = (V4, V6)
 

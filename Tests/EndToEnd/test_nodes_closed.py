@@ -81,6 +81,7 @@ class Leaks(Case):
             self.works()
             self.closed("while the agents start")
 
+    @pytest.mark.full
     def test_when_others_delete_things_while_the_agent_is_away(self):
         self.build()
         self.start()
@@ -104,6 +105,7 @@ class Leaks(Case):
         self.gateway.check(["sh", "-ec", "nft flush ruleset; " + both("route flush type blackhole")])
         self.closed("a gateway without any rules and routes")
 
+    @pytest.mark.full
     def test_beside_the_rules_and_routes_of_others(self):
         self.build()
         host = self.node.host
@@ -165,6 +167,7 @@ class Ports(Case):
                 self.assertRaises(ConnectionRefusedError, self.get, sender, family.at("a", 1), timeout=10)
 
 
+@pytest.mark.full
 class Neighbours(Case):
     def test_a_program_of_the_node_with_the_address_of_another_device(self):
         """With IPVS, or with the default route on a second device."""
@@ -243,6 +246,7 @@ def first_on_path(folder):
 
 
 @unittest.skipUnless(nft_releases.mirror(), "it needs a mirror of Debian")
+@pytest.mark.full
 class OtherReleasesOfNft(Case):
     def readable(self, nft):
         listed = self.node.host.check([str(nft), "list", "table", "inet", "starling-node"])

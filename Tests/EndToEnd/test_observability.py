@@ -12,6 +12,7 @@ import threading
 import time
 import unittest
 
+import pytest
 import yaml
 
 from lab import clusters, demo, fleet
@@ -128,6 +129,7 @@ class Peers(fleet.FleetCase):
     def wait(self, line):
         clusters.eventually(lambda: line in self.scrape().splitlines(), 40, line, 0.2)
 
+    @pytest.mark.full
     def test_a_peer_has_the_series_of_rules_and_boards(self):
         self.form()
         self.change(spread=[{"deployment": "shop/web", "replicas": 2, "order": ["rest"]}])

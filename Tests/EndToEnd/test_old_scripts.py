@@ -12,6 +12,8 @@ import pytest
 from lab import clusters, demo
 from lab.clusters import eventually
 
+pytestmark = pytest.mark.full
+
 DEADLINE = 60
 NAME = "web.shop.svc.slice.local"
 BLUE = """\

@@ -6,7 +6,11 @@ import sys
 import threading
 import time
 
+import pytest
+
 from lab import clusters, demo, dns
+
+pytestmark = pytest.mark.full
 
 PORT = 8080
 WAIT_SECONDS = 60

@@ -3,6 +3,8 @@
 import json
 import tarfile
 
+import pytest
+
 from lab import clusters, demo, fleet
 
 
@@ -11,6 +13,7 @@ class Probes(fleet.FleetCase):
         self.assertEqual(done.returncode, status, done)
         self.assertIn(text, done.stdout)
 
+    @pytest.mark.full
     def test_explain_succeeds_only_with_a_packet_that_came_back(self):
         self.form()
         line = f"starling explain {demo.NAME}"
@@ -35,6 +38,7 @@ class Probes(fleet.FleetCase):
         failed = {(one["from"], one["to"], one["check"]) for one in json.loads(done.stdout) if one["outcome"] == "failed"}
         self.assertEqual((done.returncode, failed), (1, {("a", "blue/c", "mtu"), ("b", "blue/c", "mtu")}))
 
+    @pytest.mark.full
     def test_benchmark_and_top_agree_with_the_slices_rate(self):
         self.form()
         host, address, _ = self.b.workloads["shop"]

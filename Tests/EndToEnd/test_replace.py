@@ -4,7 +4,11 @@ import json
 import subprocess
 import unittest
 
+import pytest
+
 from lab import clusters, demo
+
+pytestmark = pytest.mark.full
 
 
 class Replace(unittest.TestCase):

@@ -1,7 +1,11 @@
 """The guide for systemd-resolved works with the real daemon and its NSS module, and `explain` leads to it."""
 
+import pytest
+
 from lab import guides, namespaces, needs, resolved
 from test_guides import HOSTS
+
+pytestmark = pytest.mark.full
 
 NAME = "web.shop.svc.slice.local"
 

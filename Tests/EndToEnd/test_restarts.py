@@ -6,7 +6,11 @@ import sys
 import time
 import unittest
 
+import pytest
+
 from lab import clusters, demo
+
+pytestmark = pytest.mark.full
 
 
 class Restarts(unittest.TestCase):

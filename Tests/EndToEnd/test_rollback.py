@@ -4,7 +4,11 @@ import json
 import shutil
 import subprocess
 
+import pytest
+
 from lab import clusters, demo, fleet
+
+pytestmark = pytest.mark.full
 
 WITHOUT_MEMBERS = demo.manifest([]).replace("  members:\n", "")
 WARNING = "shop/web: exported by b (1 ready, ends); for clients in a, b, c"

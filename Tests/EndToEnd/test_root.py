@@ -5,6 +5,8 @@ import pathlib
 import shutil
 import unittest
 
+import pytest
+
 from lab import clusters, demo
 
 
@@ -29,6 +31,7 @@ class RootRotation(unittest.TestCase):
         genesis = peer.api("/v1/genesis")
         return genesis["rootKeys"], genesis["rootThreshold"]
 
+    @pytest.mark.full
     def test_what_a_thief_signed_ends_and_his_key_is_void(self):
         with clusters.Lab(isolated=False) as lab:
             admin = lab.directory / "admin"
@@ -112,6 +115,7 @@ class RootRotation(unittest.TestCase):
                 "root", "rotate", "--yes", "--new-key", lab.directory / "offline.key", "-o", "json"))
             self.assertEqual(report["version"], 3)
 
+    @pytest.mark.full
     def test_two_of_three_root_holders_replace_the_root(self):
         with clusters.Lab(isolated=False) as lab:
             lab.cli("init", "--name", "prod", "--out", lab.directory / "admin")

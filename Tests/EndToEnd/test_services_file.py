@@ -6,6 +6,8 @@ import sys
 import time
 import unittest
 
+import pytest
+
 from lab import clusters, datagram_echo, demo
 
 WEB = {"namespace": "shop", "name": "web", "export": {"slice": demo.SLICE}}
@@ -50,6 +52,7 @@ class ServicesFile(unittest.TestCase):
         self.file.write_text("services: []\n")
         clusters.eventually(lambda: not self.answers(), 10, "the service is withdrawn")
 
+    @pytest.mark.full
     def test_a_file_without_the_list_withdraws_nothing(self):
         (self.a.directory / "services.yaml").write_text("workloads:\n")
         for text in ("services:\n", "workloads: []\n", "servces: []\n"):
@@ -57,6 +60,7 @@ class ServicesFile(unittest.TestCase):
             self.stays(1)
         self.assertIn("services: []", json.dumps(self.b.api("/v1/status")["warnings"]))
 
+    @pytest.mark.full
     def test_a_valid_first_half_withdraws_nothing(self):
         web, = self.b.services["services"]
         for name, prepare in (("in-place", lambda: None), ("new-file", self.file.unlink)):
@@ -67,6 +71,7 @@ class ServicesFile(unittest.TestCase):
                 print("-", json.dumps(web), file=out)
             clusters.eventually(lambda: self.answers(demo.NAME.replace("web", name)), 10, "the whole file")
 
+    @pytest.mark.full
     def test_a_file_behind_a_link_is_followed(self):
         web, = self.b.services["services"]
         target = self.file.rename(self.file.with_name("target.yaml"))
@@ -76,6 +81,7 @@ class ServicesFile(unittest.TestCase):
             subprocess.run(["touch", "-c", "-m", target], check=True)
             clusters.eventually(lambda: self.answers(demo.NAME.replace("web", name)), 10, name)
 
+    @pytest.mark.full
     def test_files_of_a_windows_editor_are_read(self):
         web, = self.b.services["services"]
         text = json.dumps({"services": [{**web, "name": "wide", "export": {**web["export"], "headless": None}}]}, indent=1)
@@ -83,6 +89,7 @@ class ServicesFile(unittest.TestCase):
         clusters.eventually(lambda: self.answers(demo.NAME.replace("web", "wide")), 10, "the service")
         self.assertIn("export.headless: has no value", json.dumps(self.b.api("/v1/status")["warnings"]))
 
+    @pytest.mark.full
     def test_a_restart_with_a_wrong_entry_withdraws_nothing(self):
         self.b.services["services"][0]["ports"] = [{"port": 70000}]
         self.b.write_services()
@@ -91,6 +98,7 @@ class ServicesFile(unittest.TestCase):
             "explain names the entry")
         self.restart_after(lambda: None)
 
+    @pytest.mark.full
     def test_a_restart_with_a_bad_file_withdraws_nothing(self):
         self.restart_after(lambda: self.file.write_text("services: ["))
 
@@ -130,6 +138,7 @@ class ServicesFile(unittest.TestCase):
         warnings = json.dumps(self.b.api("/v1/status")["warnings"])
         self.assertIn("services[0].ports[0].port", warnings)
 
+    @pytest.mark.full
     def test_a_slice_that_does_not_exist_is_named(self):
         self.b.services["services"][0]["export"]["slice"] = "bleu"
         self.b.write_services()
@@ -139,6 +148,7 @@ class ServicesFile(unittest.TestCase):
         self.assertIn(reason, (self.b.directory / "starlingd.log").read_text())
         self.assertIn(reason, json.dumps(self.b.api("/v1/status")["warnings"]))
 
+    @pytest.mark.full
     def test_a_namespace_outside_of_the_slice_is_named_with_its_cure(self):
         self.b.export("other", "web", 8080, [self.b.workloads["other"][1]], demo.SLICE)
         cure = "slice join blue b --namespace shop --namespace other"
@@ -162,6 +172,7 @@ class ServicesFile(unittest.TestCase):
         clusters.eventually(lambda: fetched(80, 1), 10, "the service's port answers")
         self.assertTrue(fetched(81) and fetched(8080))
 
+    @pytest.mark.full
     def test_datagrams_follow_an_endpoint(self):
         """The client keeps its port, and the old endpoint still answers."""
         host, old, _ = self.b.workloads["shop"]

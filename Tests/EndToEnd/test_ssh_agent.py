@@ -138,6 +138,7 @@ def admin():
         yield Admin(lab)
 
 
+@pytest.mark.full
 def test_each_name_of_a_key_signs_changes_and_requests(admin):
     key = admin.key("named")
     line = key.read_text().strip()
@@ -174,6 +175,7 @@ def test_two_root_keys_in_the_agent_cosign(admin):
     assert "has 2 signatures" in admin.cli("cosign", file, "--yes", "--key", other, *config).stderr
 
 
+@pytest.mark.full
 def test_keys_that_cannot_sign_are_refused_with_the_reason(admin):
     # PROTOCOL.u2f: the type, the key and the application.
     kind = b"sk-ssh-ed25519@openssh.com"
@@ -243,6 +245,7 @@ def test_a_refused_confirmation_sends_nothing_and_keeps_an_edit(admin):
     (LIST, lambda _: string(b""), "malformed answer"),
     (LIST, lambda _: string(b"\x05"), "refused to list its keys"),
 ])
+@pytest.mark.full
 def test_wrong_answers_are_not_used(admin, kind, change, reason):
     with admin.relay(lambda request, answer: change(answer) if request[0] == kind else answer) as path:
         admin.fails(reason, SSH_AUTH_SOCK=path)
@@ -263,6 +266,7 @@ def test_signed_bytes_are_neither_a_login_nor_a_signature_of_git(admin):
     assert all(struct.unpack(">I", data[:4])[0] > len(data) for data in signed)
 
 
+@pytest.mark.full
 def test_the_root_moves_to_another_key_of_the_agent():
     with contextlib.closing(clusters.Lab(isolated=False)) as lab:
         admin = Admin(lab)

@@ -8,6 +8,8 @@ import subprocess
 import sys
 import unittest
 
+import pytest
+
 from lab import clusters, demo, namespaces
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
@@ -29,6 +31,7 @@ class Traffic(unittest.TestCase):
         self.assertTrue(result["http_via_tunnel"])
         self.assertIn("AES_256_GCM", result["tunnel_cipher"].replace("-", "_"))
 
+    @pytest.mark.full
     def test_rules_that_somebody_flushed_come_back(self):
         with clusters.Lab() as lab:
             story = demo.Demo(lab, lambda text: None)

@@ -11,6 +11,8 @@ from lab import internet
 from lab.clusters import eventually
 from lab.internet import WAIT_SECONDS, add_filter
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture
 def net():
