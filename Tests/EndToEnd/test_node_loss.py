@@ -13,7 +13,7 @@ from lab.kube.traits import Traits
 from lab.ordinary_changes import Application, deployed, without_loss
 from lab.workloads import GATEWAYS, PEERS, WAIT_SECONDS, Workloads
 
-pytestmark = [pytest.mark.slow, pytest.mark.clusters(Traits("eu", nodes=3), Traits("us"))]
+pytestmark = [pytest.mark.slow, pytest.mark.clusters(Traits("eu", nodes=3, marks_nodes_early=True), Traits("us"))]
 
 
 @pytest.fixture(scope="module")

@@ -94,8 +94,7 @@ PARTS = {"planned": planned_events, "power": power_losses}
 
 def main(options: argparse.Namespace) -> Figures:
     world.end_on_signals()
-    described = [Traits("eu", nodes=3, has_default_timings=True), Traits("us", has_default_timings=True)]
-    with _output_on_standard_error(), world.started(described) as lab:
+    with _output_on_standard_error(), world.started([Traits("eu", nodes=3), Traits("us")]) as lab:
         disruptions.install_beside_the_control_plane(lab)
         results = Results(lab)
         for name in [options.only] if options.only else PARTS:

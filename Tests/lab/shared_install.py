@@ -35,7 +35,7 @@ def _optional_type(group: str, kind: str, plural: str, scope: str) -> JSON:
 
 
 CLUSTERS = [
-    Traits("eu", nodes=2, cni=Cni(functools.partial(bridge, version="0.3.0")), objects=[
+    Traits("eu", nodes=2, marks_nodes_early=True, cni=Cni(functools.partial(bridge, version="0.3.0")), objects=[
         _optional_type("about.k8s.io", "ClusterProperty", "clusterproperties", "Cluster"),
         _optional_type("multicluster.x-k8s.io", "ClusterProfile", "clusterprofiles", "Namespaced")]),
     Traits("us", cni=Cni(ptp, is_read_only=True), dns=IMPORTING_DNS,

@@ -63,7 +63,7 @@ def add_control_plane(node: Node, traits: Traits, credentials: Credentials) -> N
             # It creates an account for each of its 40 controllers, by default with 20 requests a second.
             "--kube-api-qps=200", "--kube-api-burst=200"],
         "kube-scheduler": []}
-    if traits.nodes and not traits.has_default_timings:
+    if traits.marks_nodes_early:
         flags["kube-controller-manager"].append(f"--node-monitor-grace-period={NODE_GRACE_SECONDS}s")
     for name in CONTROLLERS:
         kubeconfig = f"/etc/kubernetes/{name}.conf"
@@ -151,7 +151,7 @@ def add_agents(node: Node, traits: Traits, credentials: Credentials) -> None:
         "makeIPTablesUtilChains": False, "oomScoreAdj": 0,
         "containerRuntimeEndpoint": f"unix://{traits.runtime_socket}",
         # A kubelet renews its Lease four times in this period (nodeLeaseRenewIntervalFraction in pkg/kubelet).
-        **({} if traits.has_default_timings else {"nodeLeaseDurationSeconds": NODE_GRACE_SECONDS}),
+        **({"nodeLeaseDurationSeconds": NODE_GRACE_SECONDS} if traits.marks_nodes_early else {}),
         # The node shares swap, cgroups and a disk with the machine, whatever they are.
         "failSwapOn": False, "failCgroupV1": False, "imageGCHighThresholdPercent": 100,
         "evictionHard": {"memory.available": "50Mi"}})

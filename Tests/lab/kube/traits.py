@@ -172,8 +172,8 @@ class Traits:
     storage: Storage | None = Storage()
     balancer: Balancer | None = Balancer()
     api_server_flags: Sequence[str] = ()
-    has_default_timings: bool = False
-    """Kubernetes marks a silent node after its usual 50 s, not after 20. A cluster without nodes always does."""
+    marks_nodes_early: bool = False
+    """Kubernetes marks a silent node after 20 s instead of 50, for tests that wait for that."""
     identity: Identity = Identity()
     is_private: bool = False
     """Other clusters reach only its load balancers, and see its nodes behind one NAT address."""
