@@ -25,20 +25,11 @@ package struct ClusterClient: Sendable {
 
   /// - Parameter what: for the error: `create the Namespace starling-system`.
   package func send(_ request: APIRequest, _ what: String) async throws -> APIResponse {
-    var wait: Duration = .milliseconds(200)
-    for attempt in 0... {
-      let response: APIResponse
-      do throws(TransportFailure) {
-        response = try await transport.send(request)
-      } catch {
-        throw KubeconfigAdvice.failed("\(context): cannot \(what)", error, context: context)
-      }
-      // Busy, or a type that is not served yet.
-      guard [429, 500, 503, 504].contains(response.status), attempt < 8 else { return response }
-      try await Task.sleep(for: wait)
-      wait = min(wait * 2, .seconds(2))
+    do throws(TransportFailure) {
+      return try await transport.sendPatiently(request)
+    } catch {
+      throw KubeconfigAdvice.failed("\(context): cannot \(what)", error, context: context)
     }
-    throw CancellationError()
   }
 
   package func failure(_ failure: APIFailure, _ what: String) -> AdminError {
@@ -118,11 +109,13 @@ package struct ClusterClient: Sendable {
   @discardableResult
   package func delete(_ type: ResourceType, _ key: ObjectKey) async throws -> Bool {
     let what = "delete \(type) \(key)"
-    let response = try await send(.delete(ObjectID(type, key), uid: ""), what)
-    guard response.isSuccess || response.status == 404 else {
+    // A repeat of the request cannot tell whether the object was there, and must spare a successor of the same name.
+    guard let uid = try await get(type, key)?.uid else { return false }
+    let response = try await send(.delete(ObjectID(type, key), uid: uid), what)
+    guard response.isSuccess || [404, 409].contains(response.status) else {
       throw failure(response.failure, what)
     }
-    return response.isSuccess
+    return true
   }
 
   // MARK: Waiting

@@ -2,6 +2,7 @@ internal import AsyncHTTPClient
 internal import Base
 internal import Foundation
 internal import Host
+internal import Identity
 package import Kubernetes
 internal import NIOCore
 internal import NIOHTTP1
@@ -13,10 +14,20 @@ internal import Synchronization
 ///
 /// Watches have a client of their own: a pool's connections are few, and every watch holds one. A dead
 /// peer is noticed by the time between two reads, since a deadline ends with the response's head.
+///
+/// Requests wait for a turn here and never in the pool, which fails them after the timeout for connecting
+/// (`connectionDeadline` in async-http-client's HTTPClient+execute.swift).
 package actor APITransport {
   private let source: CredentialSource
   private var clients: Clients?
   private var isShutDown = false
+  private let requestTurns = Turns(APITransport.concurrency)
+  /// The lists of watches come all at once, and must not delay a lease or a write.
+  private let listTurns = Turns(APITransport.concurrency)
+  /// Whether the server has answered since `lastLoss`.
+  private var wasReached = false
+  /// The last time that `sendPatiently` gave up on the server, and why.
+  private var lastLoss: (at: ContinuousClock.Instant, failure: TransportFailure)?
   /// What the server has to carry for us.
   package nonisolated let sent = RequestCounts()
 
@@ -50,6 +61,8 @@ package actor APITransport {
   /// Above what a watch's own watchdog allows.
   static let watchReadTimeout: TimeAmount = .seconds(150)
   static let watchConnections = 64
+  /// Requests in flight, and besides them as many lists of watches.
+  static let concurrency = 8
   /// For one request with its whole answer.
   static let requestTimeout: Duration = .seconds(30)
   static let answerLimit = JSONLimits.page.bytes
@@ -63,23 +76,84 @@ package actor APITransport {
     await clients.take()?.shutdown()
   }
 
-  /// Sends one request and reads the whole answer. After a 401 it tries once more if new
-  /// credentials have arrived.
+  /// Sends one request and reads the whole answer, for callers that have their own rules for repeating it.
+  ///
+  /// - Parameter timeout: includes the wait for a turn.
   package func send(
     _ request: APIRequest, timeout: Duration = requestTimeout
   ) async throws(TransportFailure) -> APIResponse {
-    let (response, token) = try await attempt(request, timeout)
+    try await exchange(request, timeout, in: requestTurns)
+  }
+
+  /// Reads one page of the list that precedes a watch.
+  func list(_ request: APIRequest, timeout: Duration) async throws(TransportFailure) -> APIResponse
+  {
+    try await exchange(request, timeout, in: listTurns)
+  }
+
+  /// Sends a request of a command, and repeats it as `RequestRetry` says. It keeps its turn during the pauses, so a
+  /// busy server gets fewer requests.
+  ///
+  /// - Parameter timeout: of each attempt. The wait for a turn does not count.
+  package func sendPatiently(
+    _ request: APIRequest, timeout: Duration = requestTimeout
+  ) async throws(TransportFailure) -> APIResponse {
+    let arrival = ContinuousClock.now
+    try await translating { try await self.requestTurns.take() }
+    defer { requestTurns.give() }
+    // Otherwise each request of a long queue would wait for a dead server again.
+    if let lastLoss, lastLoss.at > arrival, !wasReached { throw lastLoss.failure }
+    return try await repeating(request, timeout)
+  }
+
+  private func repeating(
+    _ request: APIRequest, _ timeout: Duration
+  ) async throws(TransportFailure) -> APIResponse {
+    var retry = RequestRetry(request, seed: Sodium.randomSeed())
+    let start = ContinuousClock.now
+    while true {
+      let response: APIResponse
+      do throws(TransportFailure) {
+        response = try await exchange(request, timeout, in: nil)
+      } catch {
+        guard !Task.isCancelled, !isShutDown, error != .tooLarge else { throw error }
+        let elapsed = start.duration(to: .now)
+        guard let pause = retry.pause(after: error, elapsed: elapsed, wasReached: wasReached) else {
+          wasReached = false
+          lastLoss = (ContinuousClock.now, error)
+          throw error
+        }
+        try await translating { try await Task.sleep(for: pause) }
+        continue
+      }
+      guard let pause = retry.pause(after: response, elapsed: start.duration(to: .now)) else {
+        guard let check = retry.check(after: response) else { return response }
+        let stored = try await repeating(check, timeout)
+        return retry.isWritten(in: stored) ? stored : response
+      }
+      try await translating { try await Task.sleep(for: pause) }
+    }
+  }
+
+  /// After a 401 it tries once more if new credentials have arrived.
+  ///
+  /// - Parameter turns: `nil` if the caller has a turn.
+  private func exchange(
+    _ request: APIRequest, _ timeout: Duration, in turns: Turns?
+  ) async throws(TransportFailure) -> APIResponse {
+    let (response, token) = try await attempt(request, timeout, turns)
+    wasReached = true
     guard response.status == 401 else {
       await source.accepted()
       return response
     }
     await source.refused()
     guard try await source.snapshot().token != token else { return response }
-    return try await attempt(request, timeout).0
+    return try await attempt(request, timeout, turns).0
   }
 
   private func attempt(
-    _ request: APIRequest, _ timeout: Duration
+    _ request: APIRequest, _ timeout: Duration, _ turns: Turns?
   ) async throws(TransportFailure) -> (APIResponse, String?) {
     let snapshot = try await source.snapshot()
     let client = try current(snapshot).requests
@@ -87,6 +161,8 @@ package actor APITransport {
     let message = try message(request, snapshot)
     return try await translating {
       try await withDeadline(timeout) {
+        try await turns?.take()
+        defer { turns?.give() }
         let head = try await client.execute(
           message, timeout: .nanoseconds(timeout.nanoseconds))
         let body = try await head.body.collect(upTo: Self.answerLimit)
@@ -138,7 +214,8 @@ package actor APITransport {
     let tunnel = try ProxyTunnel(source.access, tls)
     let next = Clients(
       generation: snapshot.generation,
-      requests: client(tls, tunnel, readTimeout: Self.readTimeout, connections: 8),
+      requests: client(
+        tls, tunnel, readTimeout: Self.readTimeout, connections: 2 * Self.concurrency),
       watches: client(
         tls, tunnel, readTimeout: Self.watchReadTimeout, connections: Self.watchConnections))
     if let old = clients {
@@ -268,12 +345,19 @@ package actor APITransport {
       case let error as HTTPClientError where error == .connectTimeout && proxy != nil:
         .unreachable("timed out")
       case let error as HTTPClientError
-      where [.connectTimeout, .readTimeout, .deadlineExceeded].contains(error):
+      where [
+        .connectTimeout, .tlsHandshakeTimeout, .getConnectionFromPoolTimeout, .readTimeout,
+        .deadlineExceeded,
+      ].contains(error):
         .timedOut
       case let error as IOError: .unreachable(SystemError(code: error.errnoCode).reason)
       case is NIOTooManyBytesError: .tooLarge
       case NIOSSLError.handshakeFailed where "\(error)".contains("CERTIFICATE_VERIFY_FAILED"):
         .untrusted("its certificate has expired, or is not of a trusted CA")
+      // The connection ended, which says nothing about certificates.
+      case NIOSSLError.uncleanShutdown: .unreachable("the connection was cut")
+      case NIOSSLError.handshakeFailed(.sslError(let stack)) where stack == [.eofDuringHandshake]:
+        .unreachable("the connection was cut during the TLS handshake")
       case is NIOSSLError, is NIOSSLExtraError: .untrusted("\(error)")
       default: .unreachable("\(error)")
       }

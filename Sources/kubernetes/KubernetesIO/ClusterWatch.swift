@@ -127,7 +127,7 @@ package actor ClusterWatch {
           received: { await self.handle(type, .received(call, $0)) })
         handle(type, refusal.map { .answered(call, $0) } ?? .ended(call, nil))
       } else {
-        let response = try await transport.send(request, timeout: .seconds(60))
+        let response = try await transport.list(request, timeout: .seconds(60))
         handle(type, .answered(call, response))
       }
     } catch {
