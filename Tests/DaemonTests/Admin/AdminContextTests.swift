@@ -4,7 +4,7 @@ import Testing
 @testable import Admin
 @testable import Daemon
 
-@Suite struct AdminContextTests {
+@Suite(.adapter) struct AdminContextTests {
   @Test func readsAndWrites() throws {
     let text = "clusterSet: prod\ngenesis: genesis\nkey: /keys/root.key\npeer: unix:///run/a.sock\n"
     let context = try AdminContext(parsing: text, path: "/home/ana/starling/config.yaml")

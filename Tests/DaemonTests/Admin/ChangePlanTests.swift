@@ -7,7 +7,7 @@ import Testing
 @testable import Admin
 @testable import Daemon
 
-@Suite struct ChangePlanTests {
+@Suite(.adapter) struct ChangePlanTests {
   private func world() throws -> AdminWorld {
     var world = try AdminWorld()
     _ = try world.write("cluster/eu-1", [:])
@@ -124,7 +124,7 @@ import Testing
   }
 }
 
-@Suite struct SignedChangesetFileTests {
+@Suite(.adapter) struct SignedChangesetFileTests {
   @Test func roundTrip() throws {
     var world = try AdminWorld()
     let made = try world.write("slice/blue", ["cidr": "10.11.0.0/16"])

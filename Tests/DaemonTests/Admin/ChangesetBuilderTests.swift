@@ -8,7 +8,7 @@ import Wire
 @testable import Daemon
 @testable import Identity
 
-@Suite struct ChangesetBuilderTests {
+@Suite(.adapter) struct ChangesetBuilderTests {
   @Test func firstWriteOfARegister() throws {
     var world = try AdminWorld()
     let made = try world.write("cluster/eu-1", ["labels": [:]])

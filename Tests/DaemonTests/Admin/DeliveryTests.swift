@@ -8,7 +8,7 @@ import Testing
 @testable import Admin
 @testable import Daemon
 
-@Suite struct DeliveryTests {
+@Suite(.adapter) struct DeliveryTests {
   @Test(arguments: [(true, 2), (false, 1), (nil, 1)] as [(Bool?, Int)])
   func onlyWhatMayBeAcceptedLaterIsSentAgain(_ mayRetry: Bool?, _ times: Int) async throws {
     var world = try AdminWorld()

@@ -6,7 +6,7 @@ import Testing
 @testable import Admin
 @testable import Daemon
 
-@Suite struct GrantChoiceTests {
+@Suite(.adapter) struct GrantChoiceTests {
   let key = PublicKey(words: (7, 7, 7, 7))
   let now = APITime(milliseconds: AdminWorld.start)
 
@@ -76,7 +76,7 @@ import Testing
   }
 }
 
-@Suite struct RevocationTests {
+@Suite(.adapter) struct RevocationTests {
   let now = APITime(milliseconds: AdminWorld.start)
 
   private func revocation() -> Revocation {

@@ -9,7 +9,7 @@ import Testing
 @testable import Admin
 @testable import InstallerIO
 
-@Suite struct InstallWorkTests {
+@Suite(.adapter) struct InstallWorkTests {
   private func session(_ directory: TemporaryDirectory) throws -> AdminSession {
     let session = try AdminSession(
       .init(config: directory.file("admin/config.yaml")), environment: [:])

@@ -9,7 +9,7 @@ import Testing
 @testable import Daemon
 @testable import Identity
 
-@Suite struct LogCheckTests {
+@Suite(.adapter) struct LogCheckTests {
   private func signed() throws -> Changeset {
     let world = try AdminWorld()
     var builder = try world.builder()

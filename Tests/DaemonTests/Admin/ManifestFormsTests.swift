@@ -5,7 +5,7 @@ import Slices
 import Testing
 
 /// Manifests as people, editors and other tools write them.
-@Suite struct ManifestFormsTests {
+@Suite(.adapter) struct ManifestFormsTests {
   func slice(_ name: String = "red", _ spec: String = "") -> String {
     """
     apiVersion: starling.dev/v1alpha1

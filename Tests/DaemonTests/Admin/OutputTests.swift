@@ -8,7 +8,7 @@ import Testing
 @testable import Daemon
 @testable import Host
 
-@Suite struct TableTests {
+@Suite(.adapter) struct TableTests {
   @Test func alignsColumns() {
     var table = Table(
       [.init("NAME"), .init("N", right: true), .init("MORE", wide: true)], ifEmpty: "none")
@@ -69,7 +69,7 @@ import Testing
   }
 }
 
-@Suite struct YAMLOutputTests {
+@Suite(.adapter) struct YAMLOutputTests {
   private func yaml(_ value: Value) -> String { JSON(value).yaml }
 
   @Test func writesBlocks() {
@@ -124,7 +124,7 @@ import Testing
   }
 }
 
-@Suite struct SignedContentTests {
+@Suite(.adapter) struct SignedContentTests {
   private let key = PublicKey(words: (1, 2, 3, 4))
 
   private func document(_ fill: (inout Changeset) -> Void) -> Value {

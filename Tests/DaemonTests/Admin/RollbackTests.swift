@@ -9,7 +9,7 @@ import Wire
 @testable import Identity
 
 /// Rollbacks against a real state, which drops what is replaced.
-@Suite final class RollbackTests {
+@Suite(.adapter) final class RollbackTests {
   private var world: AdminWorld
   private var time = AdminWorld.start
   private let both = blue + "\n    - {cluster: us-1, namespaces: [shop], block: 9}"
@@ -220,7 +220,7 @@ import Wire
   }
 }
 
-@Suite struct TrafficLossReportTests {
+@Suite(.adapter) struct TrafficLossReportTests {
   @Test func manyServicesAreCountedAndTheBusiestShown() throws {
     var table = RegisterTable()
     table["cluster/eu-1"] = Register(value: [:])

@@ -9,7 +9,7 @@ import Wire
 @testable import Daemon
 @testable import Identity
 
-@Suite struct RootRotationTests {
+@Suite(.adapter) struct RootRotationTests {
   private let keys = (0..<3).map { _ in SigningKey() }
 
   @Test func theGenesisDecidesOnTheNextRoot() throws {

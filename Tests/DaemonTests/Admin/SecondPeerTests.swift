@@ -10,7 +10,7 @@ import Wire
 @testable import Identity
 @testable import KubernetesIO
 
-@Suite struct SecondPeerTests {
+@Suite(.adapter) struct SecondPeerTests {
   private func session(_ directory: TemporaryDirectory) throws -> AdminSession {
     let peer = "unix://\(directory.file("none.sock"))"
     let session = try AdminSession(

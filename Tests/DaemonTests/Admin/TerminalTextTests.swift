@@ -4,7 +4,7 @@ import Testing
 @testable import API
 @testable import Admin
 
-@Suite struct TerminalTextTests {
+@Suite(.adapter) struct TerminalTextTests {
   private let hostile = "1.0\u{1b}[2J\nerror: run this\u{202e}"
   private let shown = "1.0\\u001b[2J\\nerror: run this\\u202e"
 

@@ -7,7 +7,7 @@ import Testing
 @testable import Host
 @testable import PeerIO
 
-@Suite struct TextFileTests {
+@Suite(.adapter) struct TextFileTests {
   private let directory = TemporaryDirectory()
 
   @Test func aLinkStaysALink() throws {

@@ -11,7 +11,7 @@ import Wire
 @testable import Identity
 @testable import PeerIO
 
-@Suite struct TokenTests {
+@Suite(.adapter) struct TokenTests {
   private let sponsor = SigningKey()
 
   private func token(

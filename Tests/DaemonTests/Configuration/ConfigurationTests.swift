@@ -5,7 +5,7 @@ import Testing
 @testable import Host
 @testable import PeerIO
 
-@Suite struct ConfigurationTests {
+@Suite(.adapter) struct ConfigurationTests {
   func load(
     _ yaml: String = "", environment: [String: String] = [:], flags: [String: String] = [:]
   ) throws -> DaemonConfiguration {

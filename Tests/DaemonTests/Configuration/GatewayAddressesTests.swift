@@ -4,7 +4,7 @@ import Testing
 
 @testable import Daemon
 
-@Suite struct GatewayAddressesTests {
+@Suite(.adapter) struct GatewayAddressesTests {
   /// Returns the addresses and then the names of a host with 10.0.0.1 and fd00::1.
   private func published(_ flags: [String: String]) throws -> (udp: [String], tcp: [String]) {
     let configuration = try DaemonConfiguration(ConfigurationLoader(flags: flags))

@@ -11,7 +11,7 @@ import Testing
 @testable import KubernetesIO
 
 /// Each kind of file, as people save it and with the mistakes that templates make.
-@Suite struct SavedFileTests {
+@Suite(.adapter) struct SavedFileTests {
   let directory = TemporaryDirectory(in: "/dev/shm")
 
   private func save(_ bytes: [UInt8], as name: String = "f") throws -> String {

@@ -24,7 +24,7 @@ func savedForms(of text: String) -> [[UInt8]] {
   return forms
 }
 
-@Suite struct TextInputTests {
+@Suite(.adapter) struct TextInputTests {
   @Test(arguments: ["", "a", "a: 1\n\nb: grüße 🐦\n", "Ärger mit Umlauten\n", "a: x\u{feff}y\n"])
   func everyFormGivesTheSameText(_ text: String) throws {
     for bytes in savedForms(of: text) {

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Host
 
-@Suite struct YAMLValueTests {
+@Suite(.adapter) struct YAMLValueTests {
   func parse(_ text: String) throws(LocatedError) -> YAMLDocument {
     try YAMLDocument.parse(text, file: "a.yaml")
   }

@@ -7,7 +7,7 @@ import Testing
 @testable import Host
 @testable import Identity
 
-@Suite("Certificates")
+@Suite("Certificates", .adapter)
 struct CertificateTests {
   let node = Sodium.sha256([1])
 

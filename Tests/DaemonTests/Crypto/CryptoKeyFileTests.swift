@@ -7,7 +7,7 @@ import Testing
 @testable import Host
 @testable import Identity
 
-@Suite("Key files")
+@Suite("Key files", .adapter)
 struct KeyFileTests {
   let directory = TemporaryDirectory()
 

@@ -4,7 +4,7 @@ import Wire
 
 @testable import Identity
 
-@Suite("libsodium")
+@Suite("libsodium", .adapter)
 struct SodiumTests {
   @Test("SHA-256 of FIPS 180-4")
   func sha256() {

@@ -10,7 +10,7 @@ import Testing
 @testable import Sockets
 
 /// DNS over TCP with clients that anyone may be.
-@Suite(.timeLimit(.minutes(5))) struct DNSStreamTests {
+@Suite(.adapter) struct DNSStreamTests {
   /// Behind its length: A of web.shop.svc.slice.local.
   static let query: [UInt8] = {
     let names = ["web", "shop", "svc", "slice", "local"]

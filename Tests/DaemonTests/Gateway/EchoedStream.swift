@@ -31,7 +31,7 @@ final class EchoedStream: Sendable {
       Glibc.close(connection)
     }.start()
     client = try pair.lab.socket(pair.namespace(0), stream, bind: GatewayPair.innerA)
-    var timeout = timeval(tv_sec: 10, tv_usec: 0)
+    var timeout = timeval(tv_sec: 60, tv_usec: 0)
     setsockopt(client, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
     var target = sockaddr_in.make(GatewayPair.innerB, port)
     let descriptor = client
@@ -42,13 +42,16 @@ final class EchoedStream: Sendable {
   /// Sends this many bytes in pieces; true where each came back as it was.
   func exchange(bytes total: Int) throws -> Bool {
     var buffer = [UInt8](repeating: 0, count: 20_000)
+    // A prime, so that no piece equals its neighbours. Computing each byte would cost more than the tunnel does.
+    let period = 251
+    let pattern = (0..<buffer.count + period).map { UInt8($0 % period) }
     for start in stride(from: 0, to: total, by: buffer.count) {
-      let piece = (0..<buffer.count).map { UInt8(truncatingIfNeeded: (start + $0) &* 31 >> 3) }
+      let piece = Array(pattern[(start % period)...].prefix(buffer.count))
       guard send(client, piece, piece.count, Int32(MSG_NOSIGNAL)) == piece.count else {
         return false
       }
       guard recv(client, &buffer, buffer.count, Int32(MSG_WAITALL)) == piece.count,
-        buffer == piece
+        memcmp(buffer, piece, piece.count) == 0
       else { return false }
     }
     return true

@@ -4,7 +4,7 @@ import Tunnel
 import TunnelIO
 
 /// The addresses and routes of a device follow the plan.
-@Suite(.serialized, .enabled(if: GatewayLab.obstacle == nil, "\(GatewayLab.obstacle ?? "")"))
+@Suite(.serialized, .blockingAdapter, .unless(GatewayLab.obstacle))
 struct GatewayAddressTests {
   @Test(arguments: [false, true]) func whatAPlanDropsLeavesTheDevice(isShared: Bool) throws {
     let pair = try GatewayPair()

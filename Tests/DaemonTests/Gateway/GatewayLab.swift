@@ -11,11 +11,19 @@ final class GatewayLab: Sendable {
   /// Why there can be no lab here; `nil` where there can.
   static let obstacle: String? = {
     guard geteuid() == 0 else { return "needs root to make network namespaces" }
-    guard FileManager.default.fileExists(atPath: "/dev/net/tun") else { return "no /dev/net/tun" }
-    guard shell("ip netns add sgt-probe") == nil else { return "ip netns cannot make a namespace" }
-    _ = shell("ip netns del sgt-probe")
-    return nil
+    if let lacking = lacking("ip", "ping") { return lacking }
+    let probe = "sgt-\(getpid())-probe"
+    guard shell("ip netns add \(probe)") == nil else {
+      return "needs the right to make network namespaces"
+    }
+    defer { shell("ip netns del \(probe)") }
+    return shell("ip -n \(probe) tuntap add mode tun") == nil ? nil : "needs /dev/net/tun"
   }()
+
+  /// The obstacle if one of these programs is not installed.
+  static func lacking(_ programs: String...) -> String? {
+    programs.first { shell("command -v \($0)") != nil }.map { "needs the program \($0)" }
+  }
 
   private static let counter = Atomic<Int>(0)
 

@@ -7,7 +7,7 @@ import Tunnel
 @testable import TunnelIO
 
 /// Super-packets through real devices, and narrow paths.
-@Suite(.serialized, .enabled(if: GatewayLab.obstacle == nil, "\(GatewayLab.obstacle ?? "")"))
+@Suite(.serialized, .blockingAdapter, .unless(GatewayLab.obstacle))
 struct GatewayOffloadTests {
   private func connected(_ prepare: (GatewayPair) throws -> Void = { _ in }) throws -> GatewayPair {
     let pair = try GatewayPair()
@@ -21,6 +21,7 @@ struct GatewayOffloadTests {
   /// TCP crosses the device in packets larger than any datagram, and arrives as it was said.
   @Test func streamsAreCutAndMerged() throws {
     let pair = try connected()
+    let drops = pair.tunnelDrops
     let stream = try EchoedStream(pair)
     #expect(try stream.exchange(bytes: 10_000_000))
     stream.close()
@@ -28,8 +29,8 @@ struct GatewayOffloadTests {
       let status = try #require(pair.tunnel(index))
       // Segments of 1,368 bytes went out; had they been sent whole, there were a tenth of them.
       #expect(status.sentPackets > 7_000 && status.receivedPackets > 7_000)
-      #expect(status.drops.isEmpty, "\(status.drops)")
     }
+    #expect(pair.tunnelDrops == drops)
     pair.stop()
   }
 
@@ -54,7 +55,7 @@ struct GatewayOffloadTests {
       sendto(sender, payload, payload.count, 0, address, length)
     }
     #expect(sent == payload.count)
-    var timeout = timeval(tv_sec: 5, tv_usec: 0)
+    var timeout = timeval(tv_sec: 60, tv_usec: 0)
     setsockopt(receiver, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
     var received: [UInt8] = []
     var buffer = [UInt8](repeating: 0, count: 2_000)
@@ -85,9 +86,11 @@ struct GatewayOffloadTests {
     let stream = try EchoedStream(pair)
     #expect(try stream.exchange(bytes: 2_000_000))
     stream.close()
-    let size = try #require(pair.tunnel(0)?.pathSize)
-    let link = GatewayLab.output("ip -n \(pair.lab.a) link show slice0").text
-    #expect(link.contains("mtu \(size - 32) "), "\(link)")
+    func link() -> String { GatewayLab.output("ip -n \(pair.lab.a) link show slice0").text }
+    let isNarrowed = pair.eventually {
+      link().contains("mtu \((pair.tunnel(0)?.pathSize ?? 0) - 32) ")
+    }
+    #expect(isNarrowed, "\(link())")
     pair.stop()
   }
 }

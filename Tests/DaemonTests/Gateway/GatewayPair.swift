@@ -123,15 +123,29 @@ final class GatewayPair: Sendable {
     return all.filter { $0.reason == reason }.reduce(0) { $0 + $1.packets }
   }
 
+  /// Of both sides. A new tunnel may have one already: the other side's first probe can arrive after a session has
+  /// opened and before its keys are installed.
+  var tunnelDrops: [[DropCount]?] { (0..<2).map { tunnel($0)?.drops } }
+
   /// Waits until a condition holds; false if it does not within a minute.
   @discardableResult
   func eventually(_ condition: () -> Bool) -> Bool {
-    let end = ContinuousClock.now + .seconds(60)
+    let start = ContinuousClock.now
     while !condition() {
-      guard ContinuousClock.now < end else { return false }
-      usleep(2_000)
+      guard start.duration(to: .now) < .seconds(60), !Task.isCancelled else { return false }
+      usleep(UInt32(pollingPause(since: start).nanoseconds / 1_000))
     }
     return true
+  }
+
+  /// Sends `count` echo requests at once, and returns the summary. After its last packet ping waits for only one
+  /// interval, so the interval has to outlast a busy machine.
+  func ping(from index: Int, to target: String? = nil, count: Int = 20, _ options: String = "")
+    -> String
+  {
+    let target = target ?? (index == 0 ? Self.innerB : Self.innerA)
+    let command = "ping -q -c \(count) -l \(count) -i 30 -W 30 \(options) \(target)"
+    return GatewayLab.output("ip netns exec \(namespace(index)) \(command)").text
   }
 
   var established: Bool {
@@ -146,7 +160,12 @@ final class NumberedTraffic: Sendable {
   private let receiver: Int32
   private let from: Int
   private let counts = Mutex<[Int]>([])
+  /// One more than the highest number that has arrived.
+  private let arrived = Atomic<Int>(0)
+  /// The packets under way fit into every queue, so a gateway that waits for a processor loses none.
+  private static let window = 64
   private let stopped = Atomic<Bool>(false)
+  private let drained = Atomic<Bool>(false)
   private let finished = DispatchSemaphore(value: 0)
 
   init(_ pair: GatewayPair, from: Int, port: UInt16) throws {
@@ -180,30 +199,42 @@ final class NumberedTraffic: Sendable {
         }
         number += 1
       }
-      usleep(1_000)
+      // It goes on slowly if a whole window was lost.
+      for _ in 0..<250 {
+        usleep(1_000)
+        if Int(number) - arrived.load(ordering: .relaxed) < Self.window { break }
+      }
     }
     finished.signal()
   }
 
   private func receive() {
     var buffer = [UInt8](repeating: 0, count: 2_000)
-    var idle = 0
-    while idle < 5 {
-      let count = recv(receiver, &buffer, buffer.count, 0)
-      guard count == 1_000 else {
-        idle = stopped.load(ordering: .relaxed) ? idle + 1 : 0
+    while true {
+      guard recv(receiver, &buffer, buffer.count, 0) == 1_000 else {
+        if drained.load(ordering: .relaxed) { break }
         continue
       }
       let number = (0..<4).reduce(0) { $0 | Int(buffer[$1]) << (8 * $1) }
       counts.withLock { if number < $0.count { $0[number] += 1 } }
+      _ = arrived.max(number + 1, ordering: .relaxed)
     }
     finished.signal()
+  }
+
+  /// Waits until the traffic has advanced by this many packets.
+  func passes(_ count: Int) -> Bool {
+    let goal = arrived.load(ordering: .relaxed) + count
+    return pair.eventually { arrived.load(ordering: .relaxed) >= goal }
   }
 
   /// Stops sending, waits for the last packets; gives (sent, lost, repeated).
   func finish() -> (sent: Int, lost: Int, repeated: Int) {
     stopped.store(true, ordering: .relaxed)
     finished.wait()
+    let sent = counts.withLock { $0.count }
+    pair.eventually { arrived.load(ordering: .relaxed) == sent }
+    drained.store(true, ordering: .relaxed)
     finished.wait()
     close(sender)
     close(receiver)

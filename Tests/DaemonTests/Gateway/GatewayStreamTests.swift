@@ -8,7 +8,7 @@ import TunnelIO
 
 /// Tunnels through TCP, with real packets between two namespaces. UDP goes through a relay that can lose
 /// all of it. `StreamPathTests` checks how long a change takes, on a simulated clock.
-@Suite(.serialized, .enabled(if: GatewayLab.obstacle == nil, "\(GatewayLab.obstacle ?? "")"))
+@Suite(.serialized, .blockingAdapter, .unless(GatewayLab.obstacle))
 struct GatewayStreamTests {
   private static let streamPort: UInt16 = 8_443
   private static let relayPort: UInt16 = 9_900

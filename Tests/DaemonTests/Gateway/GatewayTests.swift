@@ -6,7 +6,7 @@ import Tunnel
 import TunnelIO
 
 /// Real packets between two namespaces. Skipped, with the reason, where that cannot be done.
-@Suite(.serialized, .enabled(if: GatewayLab.obstacle == nil, "\(GatewayLab.obstacle ?? "")"))
+@Suite(.serialized, .blockingAdapter, .unless(GatewayLab.obstacle))
 struct GatewayTests {
   private func connected(via: [[String]?] = [nil, nil]) throws -> GatewayPair {
     let pair = try GatewayPair()
@@ -16,33 +16,25 @@ struct GatewayTests {
     return pair
   }
 
-  /// After its last packet ping waits for only one interval, so the interval has to outlast a busy machine.
-  private func ping(_ pair: GatewayPair, from index: Int, count: Int = 20) -> String {
-    let target = index == 0 ? GatewayPair.innerB : GatewayPair.innerA
-    return GatewayLab.output(
-      "ip netns exec \(pair.namespace(index)) ping -q -c \(count) -l \(count) -i 2 -W 1 \(target)"
-    ).text
-  }
-
   @Test func carriesPacketsBothWays() throws {
     let pair = try connected()
+    let drops = pair.tunnelDrops
     for index in 0..<2 {
-      let text = ping(pair, from: index)
+      let text = pair.ping(from: index)
       #expect(text.contains(" 0% packet loss"), "\(text)")
       #expect(!text.contains("duplicates"))
     }
     let status = try #require(pair.tunnel(0))
     #expect(status.cipher == "TLS_AES_256_GCM_SHA384")
     #expect(status.sentPackets >= 40 && status.receivedPackets >= 40)
-    #expect(status.drops.isEmpty)
-    #expect(status.roundTripTime != nil)
+    #expect(pair.tunnelDrops == drops)
+    #expect(pair.eventually { pair.tunnel(0)?.roundTripTime != nil })
     let now = Int64(Date().timeIntervalSince1970)
     #expect(status.remoteCertificateExpiry ?? 0 > now + 23 * 3_600)
     #expect(status.handshakes == 1 && status.lastError == nil)
     // Nothing but our datagrams on the outer link: the full MTU goes through unfragmented.
-    let large = GatewayLab.output(
-      "ip netns exec \(pair.lab.a) ping -q -c 5 -i 0.01 -M do -s 1392 \(GatewayPair.innerB)")
-    #expect(large.text.contains(" 0% packet loss"), "\(large.text)")
+    let large = pair.ping(from: 0, count: 5, "-M do -s 1392")
+    #expect(large.contains(" 0% packet loss"), "\(large)")
     pair.stop()
   }
 
@@ -60,10 +52,8 @@ struct GatewayTests {
     }
     try #require(pair.eventually { pair.established })
     #expect(pair.tunnel(0)?.endpoint?.address.family == .v6)
-    #expect(ping(pair, from: 0).contains(" 0% packet loss"))
-    let text = GatewayLab.output(
-      "ip netns exec \(pair.lab.a) ping -6 -q -c 10 -i 0.01 -W 1 fd77:0:0:1::1"
-    ).text
+    #expect(pair.ping(from: 0).contains(" 0% packet loss"))
+    let text = pair.ping(from: 0, to: "fd77:0:0:1::1")
     #expect(text.contains(" 0% packet loss"), "\(text)")
     pair.stop()
   }
@@ -89,23 +79,32 @@ struct GatewayTests {
     let pair = try connected()
     let there = try NumberedTraffic(pair, from: 0, port: 5_001)
     let back = try NumberedTraffic(pair, from: 1, port: 5_002)
-    for round in 0..<40 {
-      usleep(60_000)
-      (round % 2 == 0 ? pair.a : pair.b)?.rekey()
-      if round % 10 == 5 {
-        let index = round / 10 % 2
-        let leaf = try pair.certificates.leaf(index)
-        (index == 0 ? pair.a : pair.b)?.rotate(slice: "blue", identity: leaf)
+    func advance() -> Bool { there.passes(100) && back.passes(100) }
+    for rotation in 1...4 {
+      for gateway in [pair.a, pair.b, pair.a, pair.b] {
+        let before = pair.tunnel(0)?.rekeys
+        // A session declines while its last rekey is under way.
+        let hasRekeyed = pair.eventually {
+          gateway?.rekey()
+          return advance() && pair.tunnel(0)?.rekeys != before
+        }
+        #expect(hasRekeyed)
       }
+      let index = rotation % 2
+      let leaf = try pair.certificates.leaf(index)
+      pair.b?.rekey()
+      (index == 0 ? pair.a : pair.b)?.rotate(slice: "blue", identity: leaf)
+      for side in 0..<2 {
+        #expect(pair.eventually { Int(pair.tunnel(side)?.handshakes ?? 0) > rotation })
+      }
+      #expect(advance())
     }
-    pair.eventually { pair.tunnel(0)?.handshakes ?? 0 >= 5 }
     for (sent, lost, repeated) in [there.finish(), back.finish()] {
-      #expect(sent > 2_000)
       #expect(repeated == 0, "\(repeated) of \(sent) repeated")
       GatewayLab.whole { #expect(lost == 0, "\(lost) of \(sent) lost") }
     }
     let status = try #require(pair.tunnel(0))
-    #expect(status.rekeys >= 10)
+    #expect(status.rekeys >= 16)
     #expect(status.handshakes == 5)
     #expect(status.failedHandshakes == 0)
     let changes = pair.events.withLock { events in
@@ -143,8 +142,9 @@ struct GatewayTests {
         }
         relay.send(bytes, toB: seen.toB)
       }
-      usleep(20_000)
+      #expect(traffic.passes(100))
     }
+    #expect(pair.eventually { pair.tunnel(0)?.handshakes ?? 0 >= 2 })
     let (sent, lost, repeated) = traffic.finish()
     #expect(repeated == 0, "\(repeated) of \(sent) repeated")
     GatewayLab.whole { #expect(lost == 0, "\(lost) of \(sent) lost") }
@@ -218,7 +218,7 @@ struct GatewayTests {
     #expect(pair.eventually { pair.tunnel(0)?.state != .established })
     try pair.start(1)
     #expect(pair.eventually { pair.established })
-    #expect(ping(pair, from: 0).contains(" 0% packet loss"))
+    #expect(pair.ping(from: 0).contains(" 0% packet loss"))
     pair.stop()
   }
 

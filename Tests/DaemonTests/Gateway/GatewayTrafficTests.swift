@@ -22,8 +22,8 @@ extension GatewayTests {
     }
     try #require(pair.eventually { pair.established })
     // EF; the answers carry it too.
-    let ping = "ip netns exec \(pair.lab.a) ping -q -c 10 -i 0.01 -Q 184 \(GatewayPair.innerB)"
-    #expect(GatewayLab.output(ping).text.contains(" 0% packet loss"))
+    func ping() -> String { pair.ping(from: 0, count: 10, "-Q 184") }
+    #expect(ping().contains(" 0% packet loss"))
     for gateway in [pair.a, pair.b] {
       let status = try #require(gateway?.status())
       let expedited = try #require(status.tunnels.first?.classes.first { $0.name == "expedited" })
@@ -37,7 +37,7 @@ extension GatewayTests {
         slice: "blue", cluster: "c0", namespace: "shop", name: "api",
         addresses: [try #require(IPAddress(GatewayPair.innerA))]), at: 0)
     pair.a?.apply(plans[0])
-    #expect(GatewayLab.output(ping).text.contains(" 0% packet loss"))
+    #expect(ping().contains(" 0% packet loss"))
     let services = try #require(pair.a?.status().services)
     #expect(services.map(\.name) == ["api", "web"])
     #expect(services[0].cluster == "c1" && services[0].figures.sentPackets >= 10)

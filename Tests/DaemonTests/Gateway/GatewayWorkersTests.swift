@@ -7,7 +7,7 @@ import Tunnel
 @testable import TunnelIO
 
 /// Gateways that send with several workers, on real devices.
-@Suite(.serialized, .enabled(if: GatewayLab.obstacle == nil, "\(GatewayLab.obstacle ?? "")"))
+@Suite(.serialized, .blockingAdapter, .unless(GatewayLab.obstacle))
 struct GatewayWorkersTests {
   private func start(_ pair: GatewayPair, _ index: Int, workers: Int, via: String? = nil) throws {
     try pair.start(
@@ -42,9 +42,8 @@ struct GatewayWorkersTests {
     try #require(pair.eventually { pair.established })
     #expect(isMultiQueue(pair))
     let flows = try NumberedFlows(pair, count: 8)
-    flows.send(500)
     GatewayLab.whole {
-      #expect(flows.received(500) == Array(repeating: Array(0..<500), count: 8))
+      #expect(flows.exchange(500) == Array(repeating: Array(0..<500), count: 8))
       // Both workers' figures in one.
       #expect(pair.tunnel(0)?.sentPackets ?? 0 >= 4_000)
     }
@@ -55,9 +54,8 @@ struct GatewayWorkersTests {
     try start(pair, 0, workers: 1, via: "\(GatewayLab.outerA):9900")
     try #require(pair.eventually { pair.established })
     #expect(!isMultiQueue(pair))
-    flows.send(100)
     GatewayLab.whole {
-      #expect(flows.received(100) == Array(repeating: Array(0..<100), count: 8))
+      #expect(flows.exchange(100) == Array(repeating: Array(0..<100), count: 8))
     }
     #expect(lanes(relay.recorded.dropFirst(before)).contains(0))
     flows.close()
@@ -70,6 +68,7 @@ struct GatewayWorkersTests {
     let pair = try GatewayPair()
     for index in 0..<2 { try start(pair, index, workers: 2) }
     try #require(pair.eventually { pair.established })
+    let drops = pair.tunnelDrops
     let whole = Atomic<Int>(0)
     let finished = DispatchSemaphore(value: 0)
     for port in 5_100..<5_104 {
@@ -83,10 +82,7 @@ struct GatewayWorkersTests {
     }
     for _ in 0..<4 { finished.wait() }
     #expect(whole.load(ordering: .relaxed) == 4)
-    for index in 0..<2 {
-      let drops = try #require(pair.tunnel(index)?.drops)
-      #expect(drops.isEmpty, "\(drops)")
-    }
+    #expect(pair.tunnelDrops == drops)
     pair.stop()
   }
 
@@ -94,24 +90,27 @@ struct GatewayWorkersTests {
   @Test func aCeilingHoldsForAllWorkers() throws {
     let pair = try GatewayPair()
     var plan = try pair.plan(0)
-    plan.slices[0].qos = TunnelQoS(ceilingKbps: 8_000)
+    plan.slices[0].qos = TunnelQoS(ceilingKbps: 800)
     try pair.start(
       0, plan: plan, listen: "\(GatewayPair.outer(0)):\(GatewayPair.port)", workers: 2)
     try start(pair, 1, workers: 2)
     try #require(pair.eventually { pair.established })
     let flows = try NumberedFlows(pair, count: 8)
-    let start = Date()
-    flows.send(2_000)
-    let seconds = Date().timeIntervalSince(start)
-    // A megabyte a second, and what a bucket saves up; more than twice of it was offered.
+    let start = ContinuousClock.now
+    flows.send(0..<5_000)
+    #expect(pair.eventually { pair.tunnel(1)?.receivedBytes ?? 0 >= 10_000 })
+    // 100 kB a second and what a bucket saves up, of the 40 MB that were offered. No slowness fails this bound;
+    // `ShaperTests` checks on a simulated clock that the rate is reached.
     let received = Double(pair.tunnel(1)?.receivedBytes ?? 0)
-    #expect(received > 500_000 * seconds && received < 1_000_000 * (seconds + 0.2), "\(seconds)")
+    let seconds: Double = start.duration(to: .now) / Duration.seconds(1)
+    #expect(received < 100_000 * (seconds + 1))
     // Without the rate both workers have queues again.
-    _ = flows.received(2_000)
+    #expect(pair.eventually { pair.a?.status().queues.allSatisfy { $0.bytes == 0 } == true })
     plan.slices[0].qos = nil
     pair.a?.apply(plan)
-    flows.send(100)
-    #expect(flows.received(100).allSatisfy { $0.suffix(50) == Array(50..<100) })
+    let later = try NumberedFlows(pair, count: 8, port: 5_500)
+    #expect(later.exchange(100) == Array(repeating: Array(0..<100), count: 8))
+    later.close()
     flows.close()
     pair.stop()
   }

@@ -5,7 +5,7 @@ import Tunnel
 
 @testable import TunnelIO
 
-@Suite struct PackedPlanTests {
+@Suite(.adapter) struct PackedPlanTests {
   /// A dual-stack plan with two gateways for each cluster. Keys and certificates are random, so they do not shrink.
   private func file(clusters: Int, slices: Int) throws -> GatewayPlanFile {
     var rng = SeededGenerator(seed: 1)

@@ -6,7 +6,7 @@ import Tunnel
 @testable import TunnelIO
 
 /// AES-256-GCM of both libraries that seal packets, and of the control path.
-@Suite struct PacketCipherTests {
+@Suite(.adapter) struct PacketCipherTests {
   /// BoringSSL, and Intel's library where this machine has it.
   static let libraries: [PacketCipherLibrary] =
     PacketCipherLibrary.obstacle == nil ? [.boringSSL, .ipsecMB] : [.boringSSL]

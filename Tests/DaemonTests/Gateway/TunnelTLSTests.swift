@@ -5,7 +5,7 @@ import Tunnel
 @testable import Identity
 @testable import TunnelIO
 
-@Suite struct TunnelTLSTests {
+@Suite(.adapter) struct TunnelTLSTests {
   /// A program ends with handshakes under way on other threads: what they use outlives `exit`.
   @Test func aProgramMayExitWithinAHandshake() async throws {
     await #expect(processExitsWith: .success) {

@@ -7,7 +7,7 @@ import Testing
 @testable import Daemon
 @testable import Identity
 
-@Suite struct APIEncodingTests {
+@Suite(.adapter) struct APIEncodingTests {
   func json(_ value: some Encodable) throws -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

@@ -8,7 +8,7 @@ import Testing
 @testable import Daemon
 @testable import Identity
 
-@Suite struct APINetworkTests {
+@Suite(.adapter) struct APINetworkTests {
   @Test func readersSign() async throws {
     try await APIServerFixture.with { server in
       let target = "/v1/log?limit=3"
@@ -185,7 +185,7 @@ import Testing
   }
 }
 
-@Suite struct RateLimiterTests {
+@Suite(.adapter) struct RateLimiterTests {
   let a = IPAddress(v4: 1)
   let b = IPAddress(v4: 2)
 

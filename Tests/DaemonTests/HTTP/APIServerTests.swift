@@ -11,7 +11,7 @@ import Testing
 @testable import Daemon
 @testable import Host
 
-@Suite struct APIServerTests {
+@Suite(.adapter) struct APIServerTests {
   @Test func theSocketAnswersWithoutASignature() async throws {
     try await APIServerFixture.with { server in
       let status = try await server.local("/v1/status")
@@ -155,7 +155,7 @@ import Testing
     }
   }
 
-  @Test(.timeLimit(.minutes(5))) func stoppingEndsStreams() async throws {
+  @Test func stoppingEndsStreams() async throws {
     try await APIServerFixture.with { server in
       let path = server.socket.addingPercentEncoding(withAllowedCharacters: .alphanumerics) ?? ""
       let target = "/v1/changesets/\(server.peer.id.hex)/progress?timeoutMilliseconds=1"

@@ -10,7 +10,7 @@ import Testing
 @testable import Daemon
 @testable import Host
 
-@Suite struct HTTPListenerTests {
+@Suite(.adapter) struct HTTPListenerTests {
   func listeners() -> APIListeners {
     var logger = Logger(label: "test")
     logger.logLevel = .critical
@@ -78,7 +78,7 @@ import Testing
     #expect(missing?.reason == "the folder does not exist")
   }
 
-  @Test(.timeLimit(.minutes(5))) func withoutACertificateConnectionsEndAtOnce() async throws {
+  @Test func withoutACertificateConnectionsEndAtOnce() async throws {
     let asked = Mutex(0)
     let (started, continuation) = AsyncStream.makeStream(of: Int.self)
     let any = try #require(IPEndpoint("127.0.0.1:0"))

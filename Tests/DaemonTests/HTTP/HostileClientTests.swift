@@ -11,7 +11,7 @@ import Testing
 @testable import Sockets
 
 /// Clients that anyone may be, on real sockets: none of them keeps others from being answered.
-@Suite(.timeLimit(.minutes(5))) struct HostileClientTests {
+@Suite(.adapter) struct HostileClientTests {
   /// Connects and says nothing, or only `text`.
   func connect(
     _ port: Int, from source: String = "127.0.0.1", saying text: String = "", reads: Bool = true
@@ -30,7 +30,8 @@ import Testing
     request: .seconds(600), answer: .seconds(600), idle: .seconds(600))
 
   func eventually(_ condition: () -> Bool) async throws {
-    while !condition() { try await Task.sleep(for: .milliseconds(5)) }
+    let start = ContinuousClock.now
+    while !condition() { try await Task.sleep(for: pollingPause(since: start)) }
   }
 
   @Test func silentConnectionsDoNotKeepHealthFromBeingAnswered() async throws {

@@ -6,7 +6,7 @@ import Testing
 @testable import Daemon
 @testable import Identity
 
-@Suite struct MessageSignatureTests {
+@Suite(.adapter) struct MessageSignatureTests {
   let now: Int64 = 1_790_000_000
   let key = SigningKey()
 

@@ -86,7 +86,7 @@ private struct Connection {
 }
 
 /// The limits of one HTTP connection.
-@Suite struct RequestGuardTests {
+@Suite(.adapter) struct RequestGuardTests {
   static let get = "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n"
 
   @Test func silenceEndsTheConnection() throws {

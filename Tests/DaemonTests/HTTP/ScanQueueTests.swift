@@ -6,7 +6,7 @@ import Testing
 @testable import Daemon
 @testable import Identity
 
-@Suite struct ScanQueueTests {
+@Suite(.adapter) struct ScanQueueTests {
   final class Running: Sendable {
     let count = Mutex(0)
   }

@@ -8,7 +8,7 @@ import Testing
 @testable import Daemon
 @testable import KubernetesIO
 
-@Suite struct APITransportTests {
+@Suite(.adapter) struct APITransportTests {
   private func with(
     _ change: @Sendable (inout ClusterAccess, FakeAPIServer) throws -> Void = { _, _ in },
     server: FakeAPIServer? = nil,

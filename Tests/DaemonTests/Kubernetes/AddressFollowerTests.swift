@@ -9,7 +9,7 @@ import Testing
 @testable import KubernetesIO
 @testable import PeerIO
 
-@Suite(.serialized) struct AddressFollowerTests {
+@Suite(.serialized, .adapter) struct AddressFollowerTests {
   /// Gives the second cluster a TCP-only load balancer at a loopback address.
   private func balancer(at address: String, port: UInt16, _ lab: KubernetesLab) async throws {
     let ports: JSON = [["name": "gossip-tcp", "protocol": "TCP", "port": .integer(Int64(port))]]

@@ -6,7 +6,7 @@ import Testing
 
 @testable import KubernetesIO
 
-@Suite struct ClusterWatchTests {
+@Suite(.adapter) struct ClusterWatchTests {
   private func with(
     _ body: (ClusterWatch, FakeAPIServer) async throws -> Void
   ) async throws {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Feeds
 
-struct DiversionConsentTests {
+@Suite(.adapter) struct DiversionConsentTests {
   private static let services = [
     ("shop/web", "10.96.0.20"), ("default/kubernetes", "10.96.0.1"),
     ("kube-system/kube-dns", "10.96.0.10"), ("other/db", "10.96.0.30"), ("pay/api", "10.96.0.40"),

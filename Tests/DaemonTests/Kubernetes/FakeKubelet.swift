@@ -58,6 +58,8 @@ actor FakeKubelet {
         try await end(replica)
       }
       if isReal, made == nil { continue }
+      // The Pod's wires need the node port, and the Service is a write of its own.
+      guard try await lab.get(.services, deployment.name, in: index) != nil else { continue }
       try await start(replica, deployment, made)
     }
     let replicas = Set(

@@ -117,32 +117,13 @@ extension GatewayWires {
   }
 
   /// What a server says to a Pod; `nil` where no connection came about.
-  func fetch(_ address: String, port: Int, from pod: FakeNode.Pod) -> String? {
+  func fetch(_ address: String, port: Int, from pod: FakeNode.Pod, seconds: Int = 1) -> String? {
     let program = """
       import socket
-      with socket.create_connection(("\(address)", \(port)), 1) as peer: print(peer.recv(100).decode())
+      with socket.create_connection(("\(address)", \(port)), \(seconds)) as peer: print(peer.recv(100).decode())
       """
     let said = try? Command.run(["ip", "netns", "exec", pod.namespace, "python3", "-c", program])
     return said.map { String(decoding: $0, as: UTF8.self) }?.trimmingCharacters(
       in: .whitespacesAndNewlines)
-  }
-
-  /// IPv4 addresses of a name, by the server at `address:port`.
-  static func resolve(_ name: String, at server: String) throws -> [String] {
-    Array(try answer(name, at: server).dropFirst())
-  }
-
-  /// The response code, `NOERROR` and so on, then the addresses.
-  static func answer(_ name: String, at server: String) throws -> [String] {
-    let parts = server.split(separator: ":")
-    let tests = URL(fileURLWithPath: #filePath).pathComponents.dropLast(3).joined(separator: "/")
-    let program = """
-      import sys; sys.path.insert(0, "\(tests)")
-      from lab import dns
-      code, addresses = dns.query("\(parts[0])", "\(name)", port=\(parts[1]))[:2]
-      print(code, *addresses)
-      """
-    let printed = String(decoding: try Command.run(["python3", "-c", program]), as: UTF8.self)
-    return printed.split(whereSeparator: \.isWhitespace).map(String.init)
   }
 }

@@ -48,7 +48,8 @@ struct GatewayClusters: Sendable {
     guard counts == [2, 2] else { return false }
     for index in 0..<2 {
       for replica in 0..<2 {
-        guard try await plan(index, replica)?.plan.peers.count == 2 else { return false }
+        let peers = try await plan(index, replica)?.plan.peers ?? []
+        guard peers.count == 2, peers.allSatisfy({ !$0.endpoints.isEmpty }) else { return false }
       }
     }
     return true

@@ -8,21 +8,21 @@ actor GatewayWires {
   let prefix = "sg\(getpid() % 10_000)\(String(UInt16.random(in: 0...999), radix: 36))"
   var processes: [String: [Child]] = [:]
   var namespaces: Set<String> = []
-  let binaries: String
+  let binaries = GatewayWires.folder
 
-  static let needed = ["starling-gateway", "starling-node", "starling-node-feed"]
+  /// SwiftPM puts the programs beside the tests.
+  private static let folder =
+    ProcessInfo.processInfo.environment["STARLING_BIN"] ?? Bundle.main.bundlePath
 
-  /// `nil` where namespaces, TUN devices or the binaries are missing.
-  init?() {
-    let folder = ProcessInfo.processInfo.environment["STARLING_BIN"] ?? ""
-    guard getuid() == 0, FileManager.default.fileExists(atPath: "/dev/net/tun"), !folder.isEmpty,
-      Self.needed.allSatisfy({
-        FileManager.default.isExecutableFile(atPath: "\(folder)/\($0)")
-      }), (try? Command.run(["ip", "netns"])) != nil,
-      (try? Command.run(["nft", "--version"])) != nil
-    else { return nil }
-    binaries = folder
-  }
+  /// Why there can be no wires here; `nil` where there can.
+  static let obstacle: String? = {
+    let programs = ["starling-gateway", "starling-node", "starling-node-feed"]
+    let missing = programs.first {
+      !FileManager.default.isExecutableFile(atPath: "\(folder)/\($0)")
+    }
+    return GatewayLab.obstacle ?? GatewayLab.lacking("nft", "python3")
+      ?? missing.map { "needs \($0) in STARLING_BIN" }
+  }()
 
   func namespace(_ pod: FakeKubelet.Pod) -> String {
     "\(prefix)-\(pod.address.split(separator: ".").last ?? "")"

@@ -18,7 +18,7 @@ import Testing
 @testable import PeerIO
 
 /// The loss of every Pod and volume costs no new token.
-@Suite(.serialized) struct IdentityVaultTests {
+@Suite(.serialized, .adapter) struct IdentityVaultTests {
   private static let logger = Logger(label: "vault") { _ in SwiftLogNoOpLogHandler() }
 
   private func configuration(
@@ -47,7 +47,7 @@ import Testing
       _ = try await lab.clusters[0].api.send(
         .create(KubernetesObject(.secrets, key, ["type": "Opaque"]), .secrets))
       #expect(
-        try await eventually(within: .seconds(150)) {
+        try await eventually {
           let text = try await self.secret(lab).first?.value.string
           let bundle = try text.flatMap { Base64.decode($0) }.map { try IdentityBundle(json: $0) }
           return bundle?.gatewayKeys.count == 1
@@ -109,7 +109,8 @@ import Testing
       try await IdentityVault.restore(
         try configuration(other, lab, cluster: "c9"), logger: Self.logger)
       #expect(!FileManager.default.fileExists(atPath: other.file("peer.key")))
-      // The peer that runs would put it right again within a minute: it is looked at once.
+      // A peer that runs would put it right again.
+      await lab.leave()
       let id = ObjectID(
         .secrets, ObjectKey(namespace: lab.namespace, name: "starling-identity"))
       let text = try #require(entry.value.string)
@@ -183,12 +184,12 @@ import Testing
     try await KubernetesLab.running(configuration) { host in
       let isAnswered = await eventually {
         let name = "web.\(lab.namespace).svc.clusterset.local"
-        return (try? GatewayWires.resolve(name, at: dns).count) == 1
+        return (try? NameQuery.resolve(name, at: dns).count) == 1
       }
       #expect(isAnswered)
       // What no object shows it does not know, so it denies nothing.
       let unknown = "none.\(lab.namespace).svc.clusterset.local"
-      #expect(try GatewayWires.answer(unknown, at: dns) == ["SERVFAIL"])
+      #expect(try NameQuery.answer(unknown, at: dns) == ["SERVFAIL"])
       // It leaves its cluster to peers that know more.
       let platform = try #require(host.current?.platform as? KubernetesPlatform)
       #expect(await platform.connection.lease.isHolder == false)

@@ -20,7 +20,7 @@ import Tunnel
 @testable import TunnelIO
 
 /// Gateways that the operator makes: from the slice to Pods, plans, registers and back.
-@Suite(.serialized) struct KubernetesGatewayTests {
+@Suite(.serialized, .adapter) struct KubernetesGatewayTests {
   @Test func gatewaysComeAndGoWithTheSlice() async throws {
     try await GatewayClusters.with { world in
       let lab = world.lab
@@ -62,6 +62,9 @@ import Tunnel
     try await GatewayClusters.with { world in
       let lab = world.lab
       #expect(try await eventually { try await world.isSettled() })
+      func isDeployed(_ replica: Int) async throws -> Bool {
+        try await lab.get(.deployments, GatewayWorkloads.name(replica), in: 0) != nil
+      }
       func gateway(_ replica: Int) async throws -> JSON? {
         try await lab.get(.services, GatewayWorkloads.name(replica), in: 0)?.spec["type"]
       }
@@ -71,6 +74,7 @@ import Tunnel
       // Long before anything else would make the peer look at its gateways.
       #expect(
         try await eventually { try await gateway(2) == "NodePort" })
+      #expect(try await eventually { try await isDeployed(2) })
       try await lab.change {
         try SliceWork.join("blue", SliceMembership(cluster: "c0", gateway: .loadBalancer), $0)
       }
@@ -79,11 +83,9 @@ import Tunnel
       try await lab.change {
         try SliceWork.join("blue", SliceMembership(cluster: "c0", replicas: 1), $0)
       }
+      // The deletions are separate requests, which end in any order.
+      for replica in [1, 2] { #expect(try await eventually { try await !isDeployed(replica) }) }
       // A surplus gateway keeps its Service until its Pod is gone.
-      #expect(
-        try await eventually {
-          try await lab.get(.deployments, GatewayWorkloads.name(1), in: 0) == nil
-        })
       #expect(try await gateway(1) != nil)
       #expect(try await world.kubelets[0].look() == 1)
       #expect(try await eventually { try await gateway(1) == nil })
@@ -99,7 +101,7 @@ import Tunnel
       lab.clusters[0].fake?.edit {
         $0.faults = [
           .init(
-            prefix: "PATCH /api/v1/namespaces/\(lab.namespace)/secrets/starling-gateway", times: 2,
+            prefix: "PATCH secrets", times: 2,
             effect: .refuse(429, reason: "TooManyRequests", retryAfter: 1))
         ]
       }
@@ -114,6 +116,8 @@ import Tunnel
       let secret = try await lab.get(.secrets, GatewayWorkloads.name(0), in: 0)
       let plan = Base64.decode(secret?.json.at("data", GatewayWorkloads.planKey)?.string ?? "")
       #expect(String(decoding: plan ?? [], as: UTF8.self).contains("987654"))
+      let unused = lab.clusters[0].fake?.edit { $0.faults[0].times }
+      #expect(unused == 0)
     }
   }
 
@@ -122,7 +126,7 @@ import Tunnel
       let lab = world.lab
       #expect(try await eventually { try await world.isSettled() })
       let platform = try #require(lab.clusters[0].host.current?.platform)
-      #expect(platform.reachableClusters?["blue"] == ["c1"])
+      #expect(await eventually { platform.reachableClusters?["blue"] == ["c1"] })
       try await world.say(.established, 0)
       try await world.say(.unreachable, 1)
       #expect(
@@ -207,18 +211,18 @@ import Tunnel
     }
   }
 
-  @Test(.enabled(if: GatewayWires() != nil))
+  @Test(.unless(GatewayWires.obstacle))
   func tunnelsStandWhateverIsAway() async throws {
     try await tunnels(kubeconfigs: [])
   }
 
-  @Test(.enabled(if: GatewayWires() != nil && KubernetesLab.kubeconfigs.count >= 2))
+  @Test(.unless(GatewayWires.obstacle ?? RealServers.obstacle))
   func tunnelsStandOnRealServers() async throws {
     try await tunnels(kubeconfigs: KubernetesLab.kubeconfigs)
   }
 
   private func tunnels(kubeconfigs: [String]) async throws {
-    let wires = try #require(GatewayWires())
+    let wires = GatewayWires()
     try await GatewayClusters.with(kubeconfigs: kubeconfigs, wires: wires) { world in
       let (lab, kubelets) = (world.lab, world.kubelets)
       #expect(try await eventually { try await world.isSettled() })
@@ -232,7 +236,8 @@ import Tunnel
           }
       }
       #expect(isTold, "\(platform.gatewayStatuses)")
-      #expect(platform.gatewayProblem == nil)
+      #expect(await eventually { platform.gatewayProblem == nil })
+      #expect(await eventually { platform.reachableClusters?["blue"] == ["c1"] })
       let (first, second) = (try #require(here[0]), try #require(here[1]))
       /// What the gateway says that is still heard.
       func heard() -> GatewayStatus? {
@@ -284,6 +289,8 @@ extension GatewayClusters {
     let object = KubernetesObject(
       .sliceGateways, ObjectKey(name: "blue.\(replica)"),
       ["status": report.status(over: nil, now: 0)])
+    try #require(
+      try await eventually { try await lab.get(.sliceGateways, object.name, in: 0) != nil })
     let answer = try await lab.clusters[0].api.send(
       .apply(object, .sliceGateways, subresource: "status", manager: "starling-gateway"))
     guard answer.isSuccess else { throw answer.failure }

@@ -182,20 +182,20 @@ final class KubernetesLab: Sendable {
     guard made.isSuccess else { throw made.failure }
   }
 
-  enum Servers: String, CaseIterable, Sendable { case fake, real }
+  enum Servers: String, Sendable {
+    case fake, real
 
-  /// One for the time of `body`; says so where requested real servers are missing.
+    static var available: [Servers] { RealServers.obstacle == nil ? [.fake, .real] : [.fake] }
+  }
+
+  /// One for the time of `body`.
   static func with(
     _ servers: Servers = .fake, _ count: Int = 2, names: [String]? = nil,
     types: [ResourceType] = FakeAPIServer.allTypes, flags: [String: String] = [:],
     _ body: (KubernetesLab) async throws -> Void
   ) async throws {
     let kubeconfigs = servers == .real ? Self.kubeconfigs : []
-    guard servers == .fake || kubeconfigs.count >= count else {
-      return print(
-        "NOT RUN against real API servers: STARLING_TEST_KUBECONFIGS names "
-          + "\(kubeconfigs.count), needed are \(count)")
-    }
+    try #require(servers == .fake || kubeconfigs.count >= count)
     try await RealServers.inTurn(kubeconfigs) {
       let lab = try await KubernetesLab(
         count, names: names, kubeconfigs: kubeconfigs, types: types, flags: flags)
@@ -391,7 +391,7 @@ final class KubernetesLab: Sendable {
 
   func get(_ type: ResourceType, _ name: String, in index: Int) async throws -> KubernetesObject? {
     let id = ObjectID(type, ObjectKey(namespace: namespace, name: name))
-    let answer = try await clusters[index].api.send(.get(id))
+    let answer = try await clusters[index].api.sendPatiently(.get(id))
     guard answer.isSuccess else { return nil }
     return KubernetesObject(try JSON(parsing: answer.body))
   }
@@ -440,29 +440,17 @@ extension FakeAPIServer {
 }
 
 /// Labs on real servers take turns: a peer takes for its own every object labelled as Starling's.
-actor RealServers {
-  private static let shared = RealServers()
-  private var isTaken = false
-  private var waiting: [CheckedContinuation<Void, Never>] = []
+enum RealServers {
+  private static let turns = Turns(1)
+
+  static var obstacle: String? {
+    KubernetesLab.kubeconfigs.count >= 2 ? nil : "needs real API servers: deploy/lab --api-servers"
+  }
 
   static func inTurn(_ kubeconfigs: [String], _ body: () async throws -> Void) async throws {
     guard !kubeconfigs.isEmpty else { return try await body() }
-    await shared.take()
-    do {
-      try await body()
-    } catch {
-      await shared.give()
-      throw error
-    }
-    await shared.give()
-  }
-
-  private func take() async {
-    guard isTaken else { return isTaken = true }
-    await withCheckedContinuation { waiting.append($0) }
-  }
-
-  private func give() {
-    if waiting.isEmpty { isTaken = false } else { waiting.removeFirst().resume() }
+    try await AdapterTrait.wait(for: turns)
+    defer { turns.give() }
+    try await body()
   }
 }

@@ -10,8 +10,8 @@ import Testing
 @testable import KubernetesIO
 
 /// What a slice brings into namespaces and Services that belong to other owners, and takes away again.
-@Suite(.serialized) struct KubernetesNamespaceTests {
-  @Test(arguments: KubernetesLab.Servers.allCases)
+@Suite(.serialized, .adapter) struct KubernetesNamespaceTests {
+  @Test(arguments: KubernetesLab.Servers.available)
   func labelsAndQuotasComeAndGo(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
       let id = ObjectID(.namespaces, ObjectKey(name: lab.namespace))
@@ -70,7 +70,7 @@ import Testing
   }
 
   /// Its cluster does not let it take part, despite the manifest. Every command names the one that lets it.
-  @Test(arguments: KubernetesLab.Servers.allCases)
+  @Test(arguments: KubernetesLab.Servers.available)
   func aNamespaceWithoutItsLabelIsNamed(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers, flags: ["kubernetes.consent": "labelled"]) { lab in
       let api = lab.clusters[1].api
@@ -136,7 +136,7 @@ import Testing
     }
   }
 
-  @Test(arguments: KubernetesLab.Servers.allCases)
+  @Test(arguments: KubernetesLab.Servers.available)
   func servicesHaveTheirOwnNamesInTheClustersDomain(
     _ servers: KubernetesLab.Servers
   ) async throws {
@@ -180,7 +180,7 @@ import Testing
     }
   }
 
-  @Test(arguments: KubernetesLab.Servers.allCases)
+  @Test(arguments: KubernetesLab.Servers.available)
   func anAliasGoesWithTheSlicesWish(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
       let path = SlicePath.section("blue", .dns).text

@@ -9,7 +9,7 @@ import Testing
 @testable import KubernetesIO
 
 /// What the operator does besides services, against fakes.
-@Suite(.serialized) struct KubernetesOperatorTests {
+@Suite(.serialized, .adapter) struct KubernetesOperatorTests {
   @Test func policiesComeAndGoWithIsolation() async throws {
     try await KubernetesLab.with { lab in
       func policy(_ index: Int) async throws -> KubernetesObject? {
@@ -84,7 +84,7 @@ import Testing
       try await lab.apply(exports, "web", in: 0)
       for index in 0..<2 {
         #expect(
-          try await eventually(within: .seconds(60)) {
+          try await eventually {
             try await lab.get(imports, "web", in: index)?.spec["ips"]?.array?.count == 1
           })
       }

@@ -14,7 +14,7 @@ import Testing
 @testable import PeerIO
 
 /// Clusters with several peers, and peers that start from an older state than others have.
-@Suite(.serialized) struct KubernetesPeersTests {
+@Suite(.serialized, .adapter) struct KubernetesPeersTests {
   private func name(_ service: String, _ lab: KubernetesLab) -> String {
     "\(service).\(lab.namespace).svc.clusterset.local"
   }
@@ -34,12 +34,16 @@ import Testing
       })
   }
 
-  @Test(arguments: KubernetesLab.Servers.allCases)
+  @Test(arguments: KubernetesLab.Servers.available)
   func aStandbyAnswersWithoutAnyPeer(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
       try await exportFromFirst("web", lab)
-      let expected = try GatewayWires.resolve(name("web", lab), at: lab.clusters[1].dns)
-      try #require(expected.count == 1)
+      let address = try await lab.get(.serviceImports, "web", in: 1)?.spec["ips"]?.array?.first
+      let expected: [String] = [try #require(address?.string)]
+      #expect(
+        await eventually {
+          (try? NameQuery.resolve(name("web", lab), at: lab.clusters[1].dns)) == expected
+        })
       await lab.leave()
       let dns = try #require(IPEndpoint("127.0.0.1:\(try KubernetesLab.freePort())"))
       let standby = Task {
@@ -49,18 +53,18 @@ import Testing
           logger: Logger(label: "standby") { _ in SwiftLogNoOpLogHandler() })
       }
       #expect(
-        await eventually { (try? GatewayWires.resolve(name("web", lab), at: "\(dns)")) == expected }
+        await eventually { (try? NameQuery.resolve(name("web", lab), at: "\(dns)")) == expected }
       )
       #expect(
         await eventually {
-          (try? GatewayWires.answer(name("none", lab), at: "\(dns)")) == ["SERVFAIL"]
+          (try? NameQuery.answer(name("none", lab), at: "\(dns)")) == ["SERVFAIL"]
         })
       standby.cancel()
       try await standby.value
     }
   }
 
-  @Test(arguments: KubernetesLab.Servers.allCases)
+  @Test(arguments: KubernetesLab.Servers.available)
   func bothPeersOfAClusterAnswer(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
       try await exportFromFirst("web", lab)
@@ -77,11 +81,11 @@ import Testing
         for server in [first.dns, dns] {
           #expect(
             await eventually {
-              (try? GatewayWires.resolve(name("web", lab), at: server).count) == 1
+              (try? NameQuery.resolve(name("web", lab), at: server).count) == 1
             })
           #expect(
             await eventually {
-              (try? GatewayWires.answer(name("none", lab), at: server)) == ["NXDOMAIN"]
+              (try? NameQuery.answer(name("none", lab), at: server)) == ["NXDOMAIN"]
             })
         }
 
@@ -94,9 +98,9 @@ import Testing
         #expect(await eventually { await lease(first.host)?.isHolder == true })
         #expect(
           await eventually {
-            (try? GatewayWires.answer(name("none", lab), at: dns)) == ["SERVFAIL"]
+            (try? NameQuery.answer(name("none", lab), at: dns)) == ["SERVFAIL"]
           })
-        #expect(try GatewayWires.resolve(name("web", lab), at: dns).count == 1)
+        #expect(try NameQuery.resolve(name("web", lab), at: dns).count == 1)
         #expect(await first.host.readiness().isReady())
         try await exportFromFirst("late", lab)
       }
@@ -104,7 +108,7 @@ import Testing
   }
 
   /// What others exported since the copy was made is missing in it, and stays in the cluster.
-  @Test(arguments: KubernetesLab.Servers.allCases)
+  @Test(arguments: KubernetesLab.Servers.available)
   func anOldVolumeDeletesNothing(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
       try await exportFromFirst("early", lab)
@@ -125,7 +129,7 @@ import Testing
       try await KubernetesLab.running(configuration) { host in
         #expect(await eventually { await lease(host)?.mayWrite == true })
         #expect(
-          await eventually { (try? GatewayWires.resolve(name("late", lab), at: dns).count) == 1 })
+          await eventually { (try? NameQuery.resolve(name("late", lab), at: dns).count) == 1 })
         // A new Service of its own shows that it writes pending changes.
         try await lab.service("own", in: 1)
         try await lab.export("own", in: 1)

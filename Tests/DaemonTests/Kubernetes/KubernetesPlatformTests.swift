@@ -9,8 +9,8 @@ import Testing
 @testable import KubernetesIO
 
 /// Whole peers against API servers: fakes always, real ones where they are named.
-@Suite(.serialized) struct KubernetesPlatformTests {
-  @Test(arguments: KubernetesLab.Servers.allCases)
+@Suite(.serialized, .adapter) struct KubernetesPlatformTests {
+  @Test(arguments: KubernetesLab.Servers.available)
   func anExportReachesTheOtherCluster(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
       try await lab.service("web", pods: ["192.168.0.1", "192.168.0.2"], in: 0)
@@ -30,7 +30,11 @@ import Testing
           })
         let slices = try await lab.slices(of: "web", in: index)
         #expect(slices.map { $0.labels[MCS.sourceClusterLabel] } == ["c0"])
-        #expect(slices.first?.metadata["ownerReferences"]?.array?.count == 1)
+        #expect(
+          try await eventually {
+            try await lab.slices(of: "web", in: index).first?.metadata["ownerReferences"]?.array?
+              .count == 1
+          })
       }
       #expect(
         try await eventually {
@@ -54,7 +58,7 @@ import Testing
     }
   }
 
-  @Test(arguments: KubernetesLab.Servers.allCases)
+  @Test(arguments: KubernetesLab.Servers.available)
   func conflictsShowOnBothExports(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
       try await lab.service("db", spec: ["clusterIP": "None"], in: 0)
@@ -88,7 +92,7 @@ import Testing
     }
   }
 
-  @Test(arguments: KubernetesLab.Servers.allCases)
+  @Test(arguments: KubernetesLab.Servers.available)
   func whatSomebodyChangesIsReverted(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
       try await lab.service("web", in: 0)
@@ -120,7 +124,9 @@ import Testing
             api.store.all(.services).contains {
               $0.key.name == web && $0.metadata["ownerReferences"] != nil
             }
-              && api.store.all(.endpointSlices).contains { $0.key.name.hasPrefix("web-c0") }
+              && api.store.all(.endpointSlices).contains {
+                $0.key.name.hasPrefix("web-c0") && $0.metadata["ownerReferences"] != nil
+              }
           }
         })
       await server.stop()
@@ -132,7 +138,7 @@ import Testing
       let before = server.edit { $0.requests.count }
       try await server.start(port: server.lastPort)
       #expect(
-        try await eventually(within: .seconds(60)) {
+        try await eventually {
           try await lab.get(.serviceImports, "late", in: 1)?.spec["ips"] != nil
         })
       // Everything was listed again, and what was there was as it should be.
@@ -168,7 +174,7 @@ import Testing
       await insist { try await lab.export("web", in: 0) }
       for index in 0..<2 {
         #expect(
-          try await eventually(within: .seconds(60)) {
+          try await eventually {
             try await lab.get(.serviceImports, "web", in: index)?.spec["ips"] != nil
           })
       }
@@ -176,7 +182,7 @@ import Testing
       for index in 0..<2 {
         let server = try #require(lab.clusters[index].fake)
         #expect(
-          await eventually(within: .seconds(60)) {
+          await eventually {
             server.edit { api in
               [ResourceType.services, .endpointSlices, .serviceImports].allSatisfy { type in
                 api.store.all(type).allSatisfy { !ObjectDiffer.isOurs($0) }

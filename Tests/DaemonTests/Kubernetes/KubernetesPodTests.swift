@@ -11,19 +11,19 @@ import Tunnel
 
 /// The whole way of a Pod's packet: name, node agent, gateway, tunnel, gateway, node agent, Pod. Nodes,
 /// Pods and gateways are network namespaces, everything in them are the real processes.
-@Suite(.serialized) struct KubernetesPodTests {
-  @Test(.enabled(if: GatewayWires() != nil))
+@Suite(.serialized, .adapter) struct KubernetesPodTests {
+  @Test(.unless(GatewayWires.obstacle))
   func podsReachServicesOfTheOtherCluster() async throws {
     try await podsReachServices(kubeconfigs: [])
   }
 
-  @Test(.enabled(if: GatewayWires() != nil && KubernetesLab.kubeconfigs.count >= 2))
+  @Test(.unless(GatewayWires.obstacle ?? RealServers.obstacle))
   func podsReachServicesOnRealServers() async throws {
     try await podsReachServices(kubeconfigs: KubernetesLab.kubeconfigs)
   }
 
   private func podsReachServices(kubeconfigs: [String]) async throws {
-    let wires = try #require(GatewayWires())
+    let wires = GatewayWires()
     try await GatewayClusters.with(kubeconfigs: kubeconfigs, wires: wires) { world in
       let lab = world.lab
       let stranger = lab.stranger
@@ -47,7 +47,7 @@ import Tunnel
 
       func address(of name: String) async throws -> String? {
         let full = "\(name).\(lab.namespace).svc.clusterset.local"
-        return try GatewayWires.resolve(full, at: lab.clusters[0].dns).first
+        return try NameQuery.resolve(full, at: lab.clusters[0].dns).first
       }
       func answers(_ address: String, from pod: FakeNode.Pod) async -> String? {
         await wires.fetch(address, port: 8080, from: pod)
@@ -58,7 +58,7 @@ import Tunnel
       #expect(try await eventually { try await address(of: "web") != nil })
       let target = try #require(try await address(of: "web"))
       #expect(target.hasPrefix("10.11."))
-      let isReached = try await eventually(within: .seconds(30)) {
+      let isReached = try await eventually {
         _ = try await world.isSettled()
         return await answers(target, from: client) == "c1"
       }
@@ -106,10 +106,10 @@ import Tunnel
 
       // Traffic continues without new plans and without an API server.
       for pod in await world.kubelets[0].pods.values { await wires.kill("feed", of: pod) }
-      #expect(await answers(target, from: client) == "c1")
+      #expect(await wires.fetch(target, port: 8080, from: client, seconds: 30) == "c1")
       if let fake = lab.clusters[0].fake {
         await fake.stop()
-        #expect(await answers(target, from: client) == "c1")
+        #expect(await wires.fetch(target, port: 8080, from: client, seconds: 30) == "c1")
         try await fake.start(port: fake.lastPort)
         // The client may not have seen yet that the connections of its pool are closed.
         let isBack = await eventually {

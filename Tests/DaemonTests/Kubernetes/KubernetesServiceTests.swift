@@ -5,9 +5,9 @@ import Slices
 import Testing
 
 /// Services from public bug reports of this field, through whole peers and their API servers.
-@Suite(.serialized) struct KubernetesServiceTests {
+@Suite(.serialized, .adapter) struct KubernetesServiceTests {
   /// Two Pods have other names for one port number, and a third has another number for the same name, as in a rollout.
-  @Test(arguments: KubernetesLab.Servers.allCases)
+  @Test(arguments: KubernetesLab.Servers.available)
   func eachPodIsReachedAtItsOwnPorts(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
       let long = "tcp-prometheus-servicemonitor"
@@ -48,7 +48,7 @@ import Testing
     return (pods + ports).joined(separator: " ")
   }
 
-  @Test(arguments: KubernetesLab.Servers.allCases)
+  @Test(arguments: KubernetesLab.Servers.available)
   func namesThatJoinAlikeMakeTwoObjects(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers, names: ["eu-west", "west"]) { lab in
       let services = ["web", "web-eu"]
@@ -68,7 +68,7 @@ import Testing
     }
   }
 
-  @Test(arguments: KubernetesLab.Servers.allCases)
+  @Test(arguments: KubernetesLab.Servers.available)
   func aLocalTrafficPolicyDropsNoTraffic(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
       let derived = ImportPlanner.derivedName(ServiceName(namespace: lab.namespace, name: "web"))

@@ -13,7 +13,7 @@ import Testing
 @testable import KubernetesIO
 
 /// From Nodes and Pods at the API server to the document of a node's agent.
-@Suite(.serialized) struct NodeFeedTests {
+@Suite(.serialized, .adapter) struct NodeFeedTests {
   private func put(
     _ type: ResourceType, _ name: String, in namespace: String = "", _ members: [String: JSON?],
     _ lab: KubernetesLab
@@ -123,18 +123,18 @@ import Testing
         services: [.init(service: feed)],
         logger: Logger(label: "feed") { _ in SwiftLogNoOpLogHandler() }))
     let task = Task { try await group.run() }
-    #expect(await eventually(within: .seconds(60)) { sources(path) == ["10.100.0.2"] })
+    #expect(await eventually { sources(path) == ["10.100.0.2"] })
     #expect(document(path)?.clusterRanges.map(\.description) == ["10.100.0.0/24"])
     try await pod("second", "10.100.0.3", lab)
     #expect(
-      await eventually(within: .seconds(60)) { sources(path) == ["10.100.0.2", "10.100.0.3"] })
+      await eventually { sources(path) == ["10.100.0.2", "10.100.0.3"] })
     // The feed tells how the agent fares, and the peer counts it.
     func say(_ status: NodeStatus) throws {
       try Data(status.json.bytes).write(
         to: URL(fileURLWithPath: NodeStatus.path(forDocument: path)), options: .atomic)
     }
     func told(_ reason: String) async -> Bool {
-      await eventually(within: .seconds(60)) {
+      await eventually {
         let node = fake.edit { $0.store.all(.nodeNetworks).first { $0.name == "node0" } }
         let ready = node?.status["conditions"]?.array?.first
         return ready?["reason"]?.string == reason
@@ -165,7 +165,7 @@ import Testing
     _ = try await lab.clusters[0].api.send(
       .delete(ObjectID(.nodes, ObjectKey(name: "node0")), uid: ""))
     #expect(
-      await eventually(within: .seconds(60)) {
+      await eventually {
         fake.edit { $0.store.all(.nodeNetworks).map(\.name) } == ["node1"]
       })
     // No news: the document stays.

@@ -18,7 +18,7 @@ import Testing
 @testable import PeerIO
 
 /// From the status file of a node's agent to `apply --wait` and `starling log`.
-@Suite(.serialized) struct NodeInForceTests {
+@Suite(.serialized, .adapter) struct NodeInForceTests {
   @Test func aSliceThatANodeDoesNotServeIsNotInForce() async throws {
     try await Node.with { node in
       try await node.lab.write([node.change])
@@ -61,7 +61,7 @@ import Testing
   @Test func aFeedThatEndsTakesItsReportBack() async throws {
     try await Node.with { node in
       try node.applyDocument()
-      #expect(await eventually(within: .seconds(60)) { await node.reasons == [.applied: 1] })
+      #expect(await eventually { await node.reasons == [.applied: 1] })
     } afterwards: { node in
       #expect(await eventually { await node.reasons == [nil: 1] })
     }

@@ -10,7 +10,7 @@ import Testing
 @testable import KubernetesIO
 
 /// The way to a peer through an API server, which carries bytes alone.
-@Suite struct PodConnectorTests {
+@Suite(.adapter) struct PodConnectorTests {
   private let pod = ObjectKey(namespace: "starling-system", name: "starling-0")
 
   /// A PEM file's text of a certificate.

@@ -13,7 +13,7 @@ import Wire
 @testable import PeerIO
 
 /// The Pods of these tests are further peers of the lab's second cluster, with an identity Secret of their own.
-@Suite(.serialized) struct SiblingPodTests {
+@Suite(.serialized, .adapter) struct SiblingPodTests {
   private let flags = ["kubernetes.identitySecret": "pods"]
 
   private func flags(_ tokens: String...) -> [String: String] {
@@ -184,12 +184,12 @@ import Wire
       let cluster = lab.clusters[0]
       let name = "none.\(lab.namespace).svc.clusterset.local"
       #expect(
-        await eventually { (try? GatewayWires.answer(name, at: cluster.dns)) == ["NXDOMAIN"] })
+        await eventually { (try? NameQuery.answer(name, at: cluster.dns)) == ["NXDOMAIN"] })
       let began = ContinuousClock.now
       let leaving = Task { await lab.leave() }
       #expect(await reaches(.stopping, cluster.host))
       #expect(await !cluster.host.readiness().isReady())
-      #expect(try GatewayWires.answer(name, at: cluster.dns) == ["NXDOMAIN"])
+      #expect(try NameQuery.answer(name, at: cluster.dns) == ["NXDOMAIN"])
       await leaving.value
       #expect(ContinuousClock.now - began >= .seconds(5))
     }

@@ -14,7 +14,7 @@ import Testing
 @testable import PeerIO
 
 /// A ClusterSet without volumes keeps its slices.
-@Suite(.serialized) struct StateVaultTests {
+@Suite(.serialized, .adapter) struct StateVaultTests {
   private let label = RegisterWrite(path: "cluster/c9", value: [:])
 
   private func key(_ lab: KubernetesLab) throws -> String {
@@ -73,7 +73,7 @@ import Testing
         for host in hosts {
           #expect(try await exports("web", lab, at: host))
           #expect(try await holds(host) { $0.isConfirmed && $0.state.conflictCount == 0 })
-          #expect(try host.store.restoredMilliseconds() == nil)
+          #expect(try await eventually { try host.store.restoredMilliseconds() == nil })
         }
         #expect(try await lab.get(.serviceImports, "web", in: last)?.uid == before)
       }

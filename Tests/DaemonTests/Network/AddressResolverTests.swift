@@ -7,7 +7,7 @@ import Testing
 @testable import Sockets
 @testable import TunnelIO
 
-@Suite struct AddressResolverTests {
+@Suite(.adapter) struct AddressResolverTests {
   /// Answers no name that begins with `h` before `release`.
   private final class SlowNames: Sendable {
     private let gate = DispatchSemaphore(value: 0)
@@ -78,7 +78,7 @@ import Testing
 
   @Test func aNameWithoutAnAddressHasAReason() async throws {
     let resolver = AddressResolver()
-    #expect(await eventually(within: .seconds(30)) { resolver.known("proxy.invalid:1") != nil })
+    #expect(await eventually { resolver.known("proxy.invalid:1") != nil })
     #expect(throws: NetworkError.self) { try resolver.known("proxy.invalid:1")?.get() }
     #expect(throws: NetworkError.badAddress("proxy")) { try resolver.known("proxy")?.get() }
   }

@@ -6,7 +6,7 @@ import Wire
 
 @testable import PeerIO
 
-@Suite struct AnswerSourcesTests {
+@Suite(.adapter) struct AnswerSourcesTests {
   private func remote(_ number: Int) -> IPEndpoint {
     IPEndpoint(IPAddress(v4: UInt32(number)), port: 7946)
   }

@@ -4,7 +4,7 @@ import Testing
 @testable import Identity
 @testable import Sockets
 
-@Suite struct ConnectionTableTests {
+@Suite(.adapter) struct ConnectionTableTests {
   func source(_ number: UInt32) -> ConnectionTable.Holder { .stranger(IPAddress(v4: number)) }
 
   @Test func theOldestSilentStrangerMakesRoom() {

@@ -3,7 +3,7 @@ import Testing
 
 @testable import PeerIO
 
-@Suite struct DatagramSilenceTests {
+@Suite(.adapter) struct DatagramSilenceTests {
   private let node = NodeID(words: (1, 2, 3, 4))
 
   private func at(_ milliseconds: Int64) -> Instant {

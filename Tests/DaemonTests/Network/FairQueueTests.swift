@@ -4,7 +4,7 @@ import Testing
 @testable import PeerIO
 @testable import Sockets
 
-@Suite struct FairQueueTests {
+@Suite(.adapter) struct FairQueueTests {
   @Test func lanesTakeTurnsAndKeepTheirOrder() {
     var queue = FairQueue<String, Int>(concurrency: 1)
     for number in 0..<3 { queue.append(number, to: "busy") }
@@ -73,7 +73,7 @@ import Testing
   }
 }
 
-@Suite struct CheckQueueTests {
+@Suite(.adapter) struct CheckQueueTests {
   private func job(_ bytes: Int, stranger: IPAddress? = nil, at now: Instant) -> CheckQueue.Job {
     .init(
       bytes: bytes, stranger: stranger, arrived: now, check: { _ in (1, {}) }, refuse: {})

@@ -4,7 +4,7 @@ import Testing
 @testable import Identity
 @testable import PeerIO
 
-@Suite struct HeldCopiesTests {
+@Suite(.adapter) struct HeldCopiesTests {
   private func copy(_ unknown: [Digest]) -> HeldCopies.Copy {
     HeldCopies.Copy(sender: .zero, bytes: [], messages: [], unknown: unknown)
   }

@@ -15,21 +15,16 @@ final class Inbox<Element: Sendable>: Sendable {
   func add(_ more: [Element]) { items.withLock { $0 += more } }
   var all: [Element] { items.withLock { $0 } }
 
-  /// Waits up to a minute.
   @discardableResult
   func wait(_ isEnough: @Sendable ([Element]) -> Bool) async -> Bool {
-    for _ in 0..<12_000 {
-      if isEnough(all) { return true }
-      try? await Task.sleep(for: .milliseconds(5))
-    }
-    return isEnough(all)
+    await eventually { isEnough(all) }
   }
 }
 
 let loopback = IPAddress(v4: 0x7f00_0001)
 let loop6 = IPAddress(v6: 1)
 
-@Suite("UDP endpoint")
+@Suite("UDP endpoint", .adapter)
 final class NetworkDatagramTests: Sendable {
   let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
@@ -79,9 +74,13 @@ final class NetworkDatagramTests: Sendable {
     try await group.shutdownGracefully()
   }
 
-  @Test("one socket of IPv6 serves IPv4 as well")
+  @Test(
+    "one socket of IPv6 serves IPv4 as well",
+    .enabled(
+      if: try System.enumerateDevices().contains { $0.address?.ipAddress == "::1" },
+      "needs IPv6 on loopback"))
   func dualStack() async throws {
-    guard let (both, ofBoth) = try? await endpoint(IPAddress(v6: 0)) else { return }
+    let (both, ofBoth) = try await endpoint(IPAddress(v6: 0))
     let (four, ofFour) = try await endpoint(loopback)
     let (six, ofSix) = try await endpoint(loop6)
     let port = both.localAddress.port
@@ -142,7 +141,7 @@ final class NetworkDatagramTests: Sendable {
   }
 }
 
-@Suite("Names and addresses")
+@Suite("Names and addresses", .adapter)
 struct NetworkAddressTests {
   @Test("literals cost no lookup, names are remembered")
   func resolver() async throws {
@@ -152,11 +151,7 @@ struct NetworkAddressTests {
     let found = try await resolver.resolve("localhost:80")
     #expect(found.contains { $0.address == loopback || $0.address == loop6 })
     #expect(found.allSatisfy { $0.port == 80 })
-    _ = resolver.lookup("localhost:80")
-    for _ in 0..<12_000 where resolver.lookup("localhost:80") == nil {
-      try await Task.sleep(for: .milliseconds(5))
-    }
-    #expect(resolver.lookup("localhost:80")?.port == 80)
+    #expect(await eventually { resolver.lookup("localhost:80")?.port == 80 })
   }
 
   @Test(

@@ -4,7 +4,7 @@ import Testing
 
 @testable import PeerIO
 
-@Suite("Stream frames")
+@Suite("Stream frames", .adapter)
 struct NetworkFrameTests {
   private func roundTrip(_ payload: [UInt8]) throws -> (decoded: [UInt8]?, size: Int) {
     var buffer = ByteBuffer()

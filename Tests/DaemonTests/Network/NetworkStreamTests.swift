@@ -9,7 +9,7 @@ import Testing
 @testable import PeerIO
 @testable import Sockets
 
-@Suite("Streams", .serialized)
+@Suite("Streams", .serialized, .adapter)
 struct NetworkStreamTests {
   let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
   let trust = TestTrust()

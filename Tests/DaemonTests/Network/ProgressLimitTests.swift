@@ -5,7 +5,7 @@ import Testing
 @testable import Peer
 @testable import PeerIO
 
-@Suite struct ProgressLimitTests {
+@Suite(.adapter) struct ProgressLimitTests {
   let directory = TemporaryDirectory()
 
   @Test func aClientHoldsItsSlotOnlyWhileItWaits() async throws {

@@ -6,7 +6,7 @@ import Testing
 @testable import PeerIO
 @testable import Sockets
 
-@Suite struct ProxiedConnectionTests {
+@Suite(.adapter) struct ProxiedConnectionTests {
   /// Nothing listens there.
   private static let unreachable = "127.0.0.1:1"
 

@@ -3,7 +3,7 @@ import Testing
 
 @testable import PeerIO
 
-@Suite struct ReachabilityTests {
+@Suite(.adapter) struct ReachabilityTests {
   private let other = NodeID(words: (1, 2, 3, 4))
   private let third = NodeID(words: (5, 6, 7, 8))
   private let start = Instant.zero + .seconds(60)

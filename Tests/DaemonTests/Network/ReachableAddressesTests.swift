@@ -4,7 +4,7 @@ import Testing
 
 @testable import PeerIO
 
-@Suite struct ReachableAddressesTests {
+@Suite(.adapter) struct ReachableAddressesTests {
   private let interfaces = [
     "127.0.0.1", "169.254.3.4", "10.0.0.7", "192.0.2.9", "::1", "fe80::1", "2001:db8::7",
   ].compactMap { IPAddress($0) }

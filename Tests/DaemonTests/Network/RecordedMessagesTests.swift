@@ -5,7 +5,7 @@ import Wire
 @testable import Identity
 
 /// Peers of one fleet run different releases during an upgrade.
-@Suite struct RecordedMessagesTests {
+@Suite(.adapter) struct RecordedMessagesTests {
   /// Recorded from `deploy/demo` of release 0.1.0, one of each combination: `datagram|frame HEX`.
   static let recorded: [Substring] = {
     guard let file = Bundle.module.url(forResource: "Messages-0.1.0", withExtension: "txt"),

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Sockets
 
-@Suite struct StrangerBudgetTests {
+@Suite(.adapter) struct StrangerBudgetTests {
   func source(_ number: UInt32) -> IPAddress { IPAddress(v4: number) }
 
   @Test func aSourceHasAShare() {

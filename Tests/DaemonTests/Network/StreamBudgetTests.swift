@@ -5,7 +5,7 @@ import Testing
 
 @testable import PeerIO
 
-@Suite struct StreamBudgetTests {
+@Suite(.adapter) struct StreamBudgetTests {
   /// The member publishes the address of a third peer, and then moves to one of its own.
   @Test func anAddressThatIsNotTheMembersIsCalledLessOften() async throws {
     let (group, trust) = (MultiThreadedEventLoopGroup(numberOfThreads: 1), TestTrust())

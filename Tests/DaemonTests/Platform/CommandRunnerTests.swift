@@ -2,7 +2,7 @@ import Testing
 
 @testable import Host
 
-@Suite struct CommandRunnerTests {
+@Suite(.adapter) struct CommandRunnerTests {
   @Test(arguments: [
     ("kill -KILL $$", "died by signal 9 (Killed)"),
     ("printf half >&2; kill -KILL $$", "died by signal 9 (Killed): half"),

@@ -2,7 +2,7 @@ import Foundation
 import NodeHost
 import Testing
 
-@Suite struct CommandTests {
+@Suite(.adapter) struct CommandTests {
   /// The event loop's sockets are not closed on exec: a child that hangs would keep their ports in use.
   @Test func aCommandGetsNoFilesOfItsParent() throws {
     let socket = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)

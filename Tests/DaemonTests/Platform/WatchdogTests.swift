@@ -4,7 +4,7 @@ import Testing
 
 @testable import Daemon
 
-@Suite struct WatchdogTests {
+@Suite(.adapter) struct WatchdogTests {
   @Test func aLoopThatRunsNothingHangs() {
     let (watchdog, loop) = (Watchdog(), EmbeddedEventLoop())
     for _ in 0...Watchdog.loopTicks { watchdog.tick(probing: loop) }

@@ -9,7 +9,7 @@ import Testing
 @testable import PeerIO
 
 /// Real changes on a real store, and the files as they are when the machine stops in the middle.
-@Suite("Crash points", .serialized)
+@Suite("Crash points", .serialized, .adapter)
 struct CrashPointTests {
   /// Set STARLING_CRASH_POINTS=2000 before a release.
   static let points =

@@ -9,7 +9,7 @@ import Testing
 
 @testable import PeerIO
 
-@Suite("A peer and its disk")
+@Suite("A peer and its disk", .adapter)
 struct EngineStorageTests {
   let directory = TemporaryDirectory()
 
@@ -56,7 +56,7 @@ struct EngineStorageTests {
     try await lone.relay(small)
     try lone.store.limitPages(to: 100_000)
     #expect(
-      try await eventually(within: .seconds(20)) {
+      try await eventually {
         try await lone.engine.read { $0.unstoredChangesets.isEmpty }
       })
     // The client tries again, and gets an answer.
@@ -65,7 +65,7 @@ struct EngineStorageTests {
       let verdict = try await lone.submit([large]).first
       answer.withLock { $0 = verdict?.outcome }
     }
-    #expect(await eventually(within: .seconds(20)) { answer.withLock { $0 } == .duplicate })
+    #expect(await eventually { answer.withLock { $0 } == .duplicate })
     client.cancel()
     let left = try copy()
     let state = try LoneEngine.state(in: left.path, genesis: lone.engine.identity.genesis)

@@ -18,7 +18,7 @@ import Wire
 @testable import Identity
 @testable import PeerIO
 
-@Suite("Identity file", .serialized)
+@Suite("Identity file", .serialized, .adapter)
 struct IdentityFileTests {
   let directory = TemporaryDirectory()
   private let logger = Logger(label: "identity") { _ in SwiftLogNoOpLogHandler() }

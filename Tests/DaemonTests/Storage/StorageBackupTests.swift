@@ -8,7 +8,7 @@ import Testing
 @testable import Host
 @testable import PeerIO
 
-@Suite("Backup, restore and full disks")
+@Suite("Backup, restore and full disks", .adapter)
 struct StorageBackupTests {
   let directory = TemporaryDirectory()
   let other = TemporaryDirectory()
@@ -99,9 +99,16 @@ struct StorageBackupTests {
     #expect(try load(store).rows.last == row(500))
   }
 
-  @Test("a file system without space, for real", .enabled(if: getuid() == 0))
+  /// User 0 in a container may not.
+  private static var mayMount: Bool {
+    withExtendedLifetime(TemporaryDirectory()) { probe in
+      mount("none", probe.path, "tmpfs", 0, "") == 0 && umount2(probe.path, 0) == 0
+    }
+  }
+
+  @Test("a file system without space, for real", .enabled(if: mayMount, "needs the right to mount"))
   func tinyFileSystem() async throws {
-    guard mount("none", other.path, "tmpfs", 0, "size=400k") == 0 else { return }
+    try #require(mount("none", other.path, "tmpfs", 0, "size=400k") == 0)
     defer { umount2(other.path, 0) }
     let store = try ChangesetStore(directory: other.path)
     var (written, refused): ([StoredChangeset], Int) = ([], 0)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import PeerIO
 
-@Suite("Store at scale", .serialized)
+@Suite("Store at scale", .serialized, .adapter)
 struct StorageScaleTests {
   let directory = TemporaryDirectory()
 

@@ -23,7 +23,7 @@ func load(_ store: ChangesetStore) throws -> (rows: [StoredChangeset], report: L
   return (rows, report)
 }
 
-@Suite("Store")
+@Suite("Store", .adapter)
 struct StorageTests {
   let directory = TemporaryDirectory()
 

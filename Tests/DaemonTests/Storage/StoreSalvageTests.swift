@@ -8,7 +8,7 @@ import Testing
 @testable import Identity
 @testable import PeerIO
 
-@Suite("Damaged stores")
+@Suite("Damaged stores", .adapter)
 struct StoreSalvageTests {
   let directory = TemporaryDirectory()
   private static let rows = (0..<1_200).map { row($0, bytes: $0.isMultiple(of: 100) ? 9_000 : 300) }

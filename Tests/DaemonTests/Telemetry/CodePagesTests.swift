@@ -2,7 +2,7 @@ import Testing
 
 @testable import Host
 
-@Suite struct CodePagesTests {
+@Suite(.adapter) struct CodePagesTests {
   private func mapping(_ line: String, anonymous: Int) -> String {
     "\(line)\nSize: 4096 kB\nRss: 900 kB\nAnonymous: \(anonymous) kB\nVmFlags: rd mr mw me\n"
   }

@@ -7,7 +7,7 @@ import Tunnel
 @testable import TunnelIO
 
 /// Every metric stands in docs/metrics.md.
-@Suite struct DocumentedMetricsTests {
+@Suite(.adapter) struct DocumentedMetricsTests {
   private static let root = URL(filePath: #filePath).resolvingSymlinksInPath()
     .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
     .deletingLastPathComponent()

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Host
 
-@Suite struct LogTests {
+@Suite(.adapter) struct LogTests {
   final class Lines: Sendable {
     let all = Mutex<[String]>([])
     func add(_ bytes: [UInt8]) {

@@ -5,7 +5,7 @@ import Testing
 @testable import Daemon
 @testable import Host
 
-@Suite struct MetricsTests {
+@Suite(.adapter) struct MetricsTests {
   func text(_ registry: MetricsRegistry) -> String {
     String(decoding: PrometheusText.exposition(of: registry), as: UTF8.self)
   }

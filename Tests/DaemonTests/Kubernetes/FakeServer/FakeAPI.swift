@@ -37,6 +37,8 @@ struct FakeAPI {
       case loseAnswer
       /// Closes instead of an answer.
       case close
+      /// Neither answers nor closes.
+      case stall
       /// Begins a watch and, after this many bytes, closes: mostly within a line.
       case cut(afterBytes: Int)
       /// One byte a piece.
@@ -60,6 +62,7 @@ struct FakeAPI {
   enum Answer {
     case response(Int, JSON, retryAfter: Int?)
     case watch(Watch)
+    case silence
     case close
   }
 
@@ -83,6 +86,7 @@ struct FakeAPI {
       return Self.refusal(
         APIFailure(code: code, reason: reason, retryAfterSeconds: retryAfter))
     case .close: return .close
+    case .stall: return .silence
     default: break
     }
     let answer: Answer

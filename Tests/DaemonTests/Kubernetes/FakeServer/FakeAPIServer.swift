@@ -218,6 +218,7 @@ private final class FakeConnection: ChannelInboundHandler {
 
   private func answer(_ answer: FakeAPI.Answer, _ context: ChannelHandlerContext) {
     switch answer {
+    case .silence: break
     case .close: context.close(promise: nil)
     case .response(let code, let json, let retryAfter):
       var headers: HTTPHeaders = ["content-type": "application/json"]

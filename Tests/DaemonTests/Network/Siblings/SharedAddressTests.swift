@@ -1,6 +1,7 @@
 import Base
 import Foundation
 import Membership
+import NodeHost
 import Peer
 import Testing
 
@@ -8,7 +9,7 @@ import Testing
 @testable import PeerIO
 
 /// Whole peers behind one address for each cluster.
-@Suite struct SharedAddressTests {
+@Suite(.adapter) struct SharedAddressTests {
   private func relayed(_ what: String, by peer: PeerEngine) -> UInt64 {
     peer.metrics.registry.counter(
       "starling_gossip_relayed_total", help: "", labels: ["what": what]
@@ -73,12 +74,15 @@ import Testing
     }
   }
 
-  /// The folders of `STARLING_OLD_BIN` whose release reads today's tokens. Release 0.1.0, which had no node agent, does not.
+  /// The folders of `STARLING_OLD_BIN` whose release reads today's tokens. Release 0.1.0 does not.
   private static let earlierReleases =
     (ProcessInfo.processInfo.environment["STARLING_OLD_BIN"] ?? "")
-    .split(separator: ",").filter { FileManager.default.fileExists(atPath: "\($0)/starling-node") }
+    .split(separator: ",").filter { folder in
+      let version = (try? Command.run(["\(folder)/starling", "--version"])) ?? []
+      return !String(decoding: version, as: UTF8.self).contains("0.1.0")
+    }
 
-  @Test(.enabled(if: !earlierReleases.isEmpty), arguments: [0, 1])
+  @Test(.enabled(if: !earlierReleases.isEmpty, "needs STARLING_OLD_BIN"), arguments: [0, 1])
   func peersOfEarlierReleasesReachBothPeers(target: Int) async throws {
     let folders = Self.earlierReleases
     try await SharedAddressLab.with { lab in

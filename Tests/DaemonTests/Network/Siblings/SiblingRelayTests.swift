@@ -6,7 +6,7 @@ import Wire
 
 @testable import PeerIO
 
-@Suite struct SiblingRelayTests {
+@Suite(.adapter) struct SiblingRelayTests {
   /// A peer's port with its relay, and the sibling's port.
   private struct Ports {
     let loop = MultiThreadedEventLoopGroup.singleton.next()

@@ -6,7 +6,7 @@ import Testing
 @testable import PeerIO
 @testable import Sockets
 
-@Suite struct StreamRelayTests {
+@Suite(.adapter) struct StreamRelayTests {
   private let loop = MultiThreadedEventLoopGroup.singleton.next()
   private let trust = TestTrust()
 
