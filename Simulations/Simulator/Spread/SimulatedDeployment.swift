@@ -31,6 +31,8 @@ final class SimulatedDeployment {
     }
   }
 
+  /// The longest time that the HPA takes to follow its minimum.
+  static let autoscalerDelay: Duration = .seconds(3)
   private static let id = id(.workloads, SpreadPlan.deployment.name)
   private static let autoscaler = id(.autoscalers, "autoscaler")
 
@@ -78,7 +80,7 @@ final class SimulatedDeployment {
     guard present != count else { return }
     onScale(exchange(&count, with: present))
     guard wanted.hasAutoscaler else { return }
-    site.after(site.delay(upTo: .seconds(3))) { [self] in
+    site.after(site.delay(upTo: Self.autoscalerDelay)) { [self] in
       server.patch(Self.id, ["spec": ["replicas": .integer(Int64(count))]])
     }
   }

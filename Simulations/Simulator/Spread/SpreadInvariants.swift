@@ -14,8 +14,6 @@ final class SpreadInvariants {
   private static let writeTime: Duration = .milliseconds(200)
   /// Longer than any wait of a spread and a Pod's start together.
   private static let quietTime: Duration = .seconds(45)
-  /// Also has room for the longest backoff of a watch, and the doubt about a cluster that returns.
-  private static let stuckTime: Duration = .seconds(90)
   private static let settlingLimit: Duration = .seconds(195)
 
   init(_ rehearsal: SpreadRehearsal) { self.rehearsal = rehearsal }
@@ -75,10 +73,11 @@ final class SpreadInvariants {
   func checkSettling(without lost: Int?) {
     let start = now
     while violations.isEmpty {
-      let quiet = now - max(start, lastScale)
-      if quiet >= Self.quietTime {
-        guard let sentence = imbalance(without: lost) else { return }
-        if quiet >= Self.stuckTime { return violate(sentence) }
+      if let sentence = imbalance(without: lost) {
+        let waited = now - max(lastScale, rehearsal.recoveredAt)
+        if waited >= rehearsal.plan.stepTime(of: rehearsal.entry) { return violate(sentence) }
+      } else if now - max(start, lastScale) >= Self.quietTime {
+        return
       }
       rehearsal.simulation.run(for: .seconds(1))
       if lastScale - start > Self.settlingLimit { violate("25: the counts do not settle") }
@@ -88,7 +87,7 @@ final class SpreadInvariants {
   /// Returns the violation that the present counts are if they stay.
   private func imbalance(without lost: Int?) -> String? {
     let living = deployments.indices.filter { $0 != lost }
-    guard let (spread, drained) = view(of: living[0]) else { return nil }
+    let (spread, drained) = (rehearsal.entry, rehearsal.drained)
     let used = living.filter { isUsed($0, spread, drained: drained) }.map { deployments[$0] }
     func allowed(_ deployment: SimulatedDeployment) -> Int {
       deployment.wanted.cap.map { min($0, spread.perCluster.upperBound) } ?? deployment.count

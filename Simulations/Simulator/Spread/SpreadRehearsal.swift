@@ -22,6 +22,10 @@ public final class SpreadRehearsal {
   private(set) var untruthfulUntil = Instant.zero
   /// The entries that the admin has signed, oldest first.
   private(set) var edits: [(spread: Spread, at: Instant)] = []
+  /// The clusters that the admin has drained.
+  private(set) var drained: Set<String> = []
+  /// The time from which no step can hold up the spread any longer.
+  private(set) var recoveredAt = Instant.zero
   private var faultsEnd = Instant.zero
   private var set = SimulatedClusterSet()
   private lazy var invariants = SpreadInvariants(self)
@@ -40,12 +44,16 @@ public final class SpreadRehearsal {
     }
   }
 
+  /// The entry that the admin signed last.
+  var entry: Spread { edits.last?.spread ?? plan.first }
+
   public func run() -> Rehearsal.Outcome {
     createClusters()
     simulation.schedule(at: .zero + .seconds(3)) { [unowned self] _ in apply(plan.first) }
     for step in plan.steps {
       simulation.schedule(at: .zero + step.at) { [unowned self] _ in
         note("step \(step)")
+        recoveredAt = max(recoveredAt, simulation.now + SpreadPlan.recoveryTime(of: step.action))
         perform(step.action)
       }
     }
@@ -54,6 +62,7 @@ public final class SpreadRehearsal {
     invariants.checkSettling(without: nil)
     if let index = plan.last, invariants.violations.isEmpty {
       perform(.lose(index, for: .seconds(100_000)))
+      recoveredAt = max(recoveredAt, simulation.now + plan.lossTime(of: entry))
       invariants.checkSettling(without: index)
     }
     return Rehearsal.Outcome(
@@ -111,7 +120,9 @@ public final class SpreadRehearsal {
     case .drain(let index, let isDrained):
       let value = ClusterAdmission(isDrained: isDrained).value
       sign { _ in
-        [RegisterWrite(path: SlicePath.cluster(SpreadPlan.name(index)).text, value: value)]
+        let name = SpreadPlan.name(index)
+        if isDrained { drained.insert(name) } else { drained.remove(name) }
+        return [RegisterWrite(path: SlicePath.cluster(name).text, value: value)]
       }
     case .isolate(let index, let length):
       simulation.partition { self.index(of: $0) == index ? 1 : 0 }
