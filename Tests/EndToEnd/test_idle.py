@@ -1,8 +1,8 @@
-"""What real sites send without traffic, counted at their links, and that they notice a death all the same."""
+"""What real sites send without traffic, counted at their links, and that they notice a death all the same.
+
+`IdleSiteTests.swift` compares six slices with one, in virtual time."""
 
 import signal
-import statistics
-import time
 
 import pytest
 
@@ -13,29 +13,26 @@ from lab.site_mesh import SiteMesh
 UNSUPPORTED = namespaces.supported()
 WINDOW_SECONDS = 20
 LIMIT = 1_000
-RATIO = 1.2
 
-pytestmark = pytest.mark.skipif(bool(UNSUPPORTED), reason=str(UNSUPPORTED))
-
-
-def settled_rates(mesh, is_quiet):
-    """Returns what each site sent in the first quiet window. Earlier ones hold the end of the last change."""
-    time.sleep(8)
-    for _ in range(8):
-        rates, _ = mesh.idle(WINDOW_SECONDS)
-        if max(rates) <= LIMIT and is_quiet(rates):
-            break
-    return rates
+pytestmark = [pytest.mark.full, pytest.mark.skipif(bool(UNSUPPORTED), reason=str(UNSUPPORTED))]
 
 
-def test_ten_idle_clusters_send_little_and_hardly_more_in_six_slices():
+def has_nothing_left_to_do(mesh):
+    """All sites have the same state, suspect no one, and have all tunnels."""
+    statuses = [site.api("/v1/status") for site in mesh.sites]
+    return (all(status["scopes"] == statuses[0]["scopes"] for status in statuses)
+            and all(status["clusters"]["alive"] == len(mesh.sites) for status in statuses)
+            and not any(mesh.missing_tunnels(site) for site in mesh.sites))
+
+
+def test_ten_idle_clusters_in_six_slices_send_little_and_notice_a_death():
     with SiteMesh() as mesh:
         mesh.start(10)
-        mesh.grow(1)
-        allowed = RATIO * statistics.median(settled_rates(mesh, lambda _: True))
         mesh.grow(6)
-        rates = settled_rates(mesh, lambda rates: statistics.median(rates) <= allowed)
-        assert 0 < max(rates) <= LIMIT and statistics.median(rates) <= allowed
+        eventually(lambda: has_nothing_left_to_do(mesh), 120, "the end of the change", interval=1)
+        # From here on only timers send, and a busy machine does not make them faster.
+        rates, _ = mesh.idle(WINDOW_SECONDS)
+        assert all(0 < rate <= LIMIT for rate in rates), rates
         assert not any(mesh.missing_tunnels(site) for site in mesh.sites)
         assert mesh.check_requests(3) == 3
 

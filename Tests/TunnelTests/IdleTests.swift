@@ -8,22 +8,12 @@ import Testing
 @Suite struct IdleTests {
   private static let (a, b) = (SimulatedNetwork.endpoint(0), SimulatedNetwork.endpoint(1))
 
-  private static func configs(_ index: Int, of count: Int, slices: Int) -> [LinkConfig] {
-    (0..<count).filter { $0 != index }.flatMap { other in
-      (0..<slices).map { slice in
-        var config = SimulatedNetwork.config(from: index, to: other)
-        if slice > 0 { config.id.slice = "slice-\(slice)" }
-        return config
-      }
-    }
-  }
-
   private func fleet(_ count: Int, slices: Int, seed: UInt64 = 1) -> SimulatedNetwork {
     var network = SimulatedNetwork(seed: seed)
     for index in 0..<count { network.gateways.append(network.makeGateway(index)) }
     for index in 0..<count {
       network.gateways[index].handle(
-        .configure(Self.configs(index, of: count, slices: slices)), network.time)
+        .configure(SimulatedNetwork.configs(index, of: count, slices: slices)), network.time)
     }
     network.run(for: .seconds(5))
     return network
@@ -87,7 +77,7 @@ import Testing
   func theFirstPacketIntoADeadPathFindsAnotherGateway(seed: UInt64) {
     var network = SimulatedNetwork(seed: seed)
     for index in 0..<3 { network.gateways.append(network.makeGateway(index)) }
-    var configs = Self.configs(0, of: 3, slices: 1)
+    var configs = SimulatedNetwork.configs(0, of: 3, slices: 1)
     configs[1].remoteBlocks = configs[0].remoteBlocks
     network.gateways[0].handle(.configure(configs), network.time)
     for index in 1..<3 {
@@ -116,7 +106,7 @@ import Testing
     if reason == .packet {
       network.gateways[0].inject(SimulatedNetwork.packet(from: 0, to: 1, number: 0))
     } else if reason == .gossip {
-      var configs = Self.configs(0, of: 2, slices: 6)
+      var configs = SimulatedNetwork.configs(0, of: 2, slices: 6)
       for index in configs.indices { configs[index].isDoubted = true }
       network.gateways[0].handle(.configure(configs), network.time)
     }
@@ -158,7 +148,7 @@ import Testing
     for index in 0..<5 { network.gateways.append(network.makeGateway(index)) }
     for index in 0..<5 {
       network.gateways[index].handle(
-        .configure(Self.configs(index, of: 5, slices: 10)), network.time)
+        .configure(SimulatedNetwork.configs(index, of: 5, slices: 10)), network.time)
     }
     for _ in 0..<150 {
       network.step(to: network.now + .milliseconds(300))
@@ -175,7 +165,7 @@ import Testing
       var network = SimulatedNetwork(seed: 1)
       network.gateways = [network.makeGateway(0)]
       network.gateways[0].handle(
-        .configure(Self.configs(0, of: count + 1, slices: 1)), network.time)
+        .configure(SimulatedNetwork.configs(0, of: count + 1, slices: 1)), network.time)
       for turn in 0..<900 {
         if turn == 300 { network.recorded = [] }
         network.now = max(network.now, network.gateways[0].nextDeadline + .milliseconds(200))
@@ -203,7 +193,7 @@ import Testing
   @Test func aGatewayTakesFiveThousandLinks() {
     var gateway = SimulatedNetwork(seed: 1).makeGateway(0)
     let now = Now(instant: Instant(nanoseconds: 1), wallMilliseconds: 0)
-    gateway.handle(.configure(Self.configs(0, of: 501, slices: 10)), now)
+    gateway.handle(.configure(SimulatedNetwork.configs(0, of: 501, slices: 10)), now)
     #expect(gateway.control.status(now.instant).count { $0.status.state != .established } == 5_000)
     #expect(gateway.control.slotsInUse.count == 5_000 && gateway.events.isEmpty)
     gateway.outbox = []

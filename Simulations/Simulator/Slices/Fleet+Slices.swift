@@ -5,11 +5,15 @@ internal import Slices
 
 extension Fleet {
   /// The slice `blue` with the clusters of these machines, as a manifest applied by the root.
-  public func slice(of members: [Int], seenBy index: Int) -> Changeset? {
+  ///
+  /// - Parameter number: 1 to 250 for a further slice, without exports.
+  public func slice(_ number: Int = 0, of members: [Int], seenBy index: Int) -> Changeset? {
     guard let state = simulation.machines[index].process?.peer.state else { return nil }
-    let (name, namespace) = ClusterAgent.slices[0]
+    let (name, namespace) =
+      number == 0 ? ClusterAgent.slices[0] : ("blue\(number)", "shop\(number)")
     let manifest = SliceManifest(
-      name: name, network: SliceNetwork(cidr: IPPrefix("10.251.0.0/16"), maxClusters: 64),
+      name: name,
+      network: SliceNetwork(cidr: IPPrefix("10.\(251 - number).0.0/16"), maxClusters: 64),
       members: members.map {
         SliceMember(
           cluster: simulation.machines[$0].configuration.cluster, namespaces: [namespace])

@@ -17,6 +17,35 @@ public final class FleetTunnels {
     }
   }
 
+  /// Gives each pair of gateways a tunnel in each of `count` slices. It is for fleets without NAT.
+  func connect(slices count: Int) {
+    for index in network.gateways.indices {
+      let configs = SimulatedNetwork.configs(index, of: network.gateways.count, slices: count)
+      network.gateways[index].handle(.configure(configs), network.time)
+    }
+  }
+
+  /// The established tunnels, counted at both ends.
+  var established: Int {
+    network.gateways.flatMap { $0.control.status(network.now) }.count {
+      $0.status.state == .established
+    }
+  }
+
+  /// Runs, and returns the bytes that each site's peer and gateway sent meanwhile, with the headers of UDP and IPv4.
+  func sentBytes(during duration: Duration) -> [Int] {
+    let before = fleet.simulation.machines.map(\.traffic.bytes)
+    network.isRecording = true
+    defer { (network.isRecording, network.recorded) = (false, []) }
+    run(for: duration)
+    return fleet.simulation.machines.map { machine in
+      let address = network.gateways[machine.index].endpoint.address
+      let datagrams = network.recorded.filter { $0.from.address == address }
+      let gossip = machine.traffic.bytes - before[machine.index]
+      return datagrams.reduce(gossip) { $0 + $1.bytes.count + 28 }
+    }
+  }
+
   /// Runs the peers and the gateways.
   public func run(for duration: Duration) {
     let end = fleet.now + duration

@@ -83,6 +83,17 @@ struct SimulatedNetwork {
       remoteBlocks: [block(remote)])
   }
 
+  /// Returns the links of one of `count` gateways to all others, in each slice.
+  static func configs(_ index: Int, of count: Int, slices: Int) -> [LinkConfig] {
+    (0..<count).filter { $0 != index }.flatMap { other in
+      (0..<slices).map { slice in
+        var config = Self.config(from: index, to: other)
+        if slice > 0 { config.id.slice = "slice-\(slice)" }
+        return config
+      }
+    }
+  }
+
   func makeGateway(
     _ index: Int, identity: String? = nil, timing: TunnelTiming = .init(), boot: UInt64 = 0
   ) -> SimulatedGateway {
