@@ -1,6 +1,7 @@
 """Two gateways in one cluster: one is killed and comes back, and every connection goes on.
 
-`deploy/bench tunnel --rotation` measures the gaps."""
+The takeover's time is bounded in simulated time, by `deathIsNoticedWithinASecond` in LivenessTests.swift and
+`theFirstPacketIntoADeadPathFindsAnotherGateway` in IdleTests.swift. `deploy/bench tunnel --rotation` measures real gaps."""
 
 import json
 import unittest
