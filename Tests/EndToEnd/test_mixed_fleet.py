@@ -111,6 +111,10 @@ def test_old_and_new_sites_share_a_slice(hosts, old):
     assert_all_reach_all(hosts)
     assert_follows_exports(kept, fresh)
     assert_follows_exports(fresh, kept)
+    able = {member["cluster"] for member in fresh.api("/v1/members") if "spreads" in member["abilities"]}
+    assert able == {"upgraded", "fresh"}
+    findings = json.loads(fresh.cli("doctor", "-o", "json", check=False).stdout)["findings"]
+    assert [(finding["code"], finding["cluster"]) for finding in findings] == [("VersionSkew", "kept")]
 
     with programs(old):
         assert_cli_works(fresh, ttl="3s")

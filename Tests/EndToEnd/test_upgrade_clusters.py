@@ -1,6 +1,7 @@
 """Clusters that an older release has installed are upgraded, one after the other, and taken back.
 
-STARLING_OLD_BIN names the folders of older releases' programs. Those with a node agent take part.
+STARLING_OLD_BIN names the folders of older releases' programs. Those that have `install` take part.
+Each release uses its default tag, in one registry.
 """
 
 import json
@@ -11,38 +12,42 @@ import subprocess
 import pytest
 
 from lab import advice, built_images, installed
-from lab.clusters import eventually
+from lab.clusters import binaries, eventually
 from lab.installed import HOME
 from lab.kube.traits import Traits
 from lab.workloads import PEERS, Workloads
 
+
+def version(folder):
+    return subprocess.check_output([pathlib.Path(folder, "starling"), "--version"], text=True).strip()
+
+
 OLD = [pathlib.Path(folder) for folder in os.environ.get("STARLING_OLD_BIN", "").split(",")
-       if folder and pathlib.Path(folder, "starling-node").exists()]
-TAG = "older"
+       if folder and version(folder) != "0.1.0"]
 
 pytestmark = [
-    pytest.mark.slow, pytest.mark.clusters(Traits("eu", nodes=2), Traits("us")),
+    pytest.mark.slow,
     pytest.mark.skipif(not OLD, reason="STARLING_OLD_BIN is not set: there are no older programs to upgrade")]
 
 
-@pytest.fixture(scope="module")
-def older_images():
-    """Comes before the lab, from which no route leads to the packages."""
-    return built_images.archives(OLD[-1])
-
-
-def test_an_older_install_is_upgraded_and_rolled_back(older_images, lab, bare):
+@pytest.mark.parametrize("old", OLD or [None], ids=lambda folder: folder and folder.name)
+def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
+    # Before the lab, from which no route leads to the packages.
+    older_images = built_images.archives(old)
+    lab = start_lab(Traits("eu", nodes=2), Traits("us"))
+    bare = list(lab.clusters)
+    older, newer = version(old), version(binaries())
+    assert older != newer
     for archive in older_images.glob("*.tar"):
-        lab.registry.push(archive, f"{archive.stem}:{TAG}")
+        lab.registry.push(archive, f"{archive.stem}:{older}")
     both = [f"--context={context}" for context in bare]
     registry = os.environ["STARLING_TEST_REGISTRY"]
-    subprocess.run([OLD[-1] / "starling", "install", *both, "--registry", registry, "--tag", TAG], check=True)
+    subprocess.run([old / "starling", "install", *both, "--registry", registry], check=True)
     installed.deploy(bare)
     node = lab.clusters["eu"].nodes[0]
 
     def has_plugin():
         return bool(node.run("sh", "-c", "grep -rl starling-cni /etc/cni/net.d; ls /opt/cni/bin | grep starling; true"))
-    assert has_plugin()
 
     eu = lab.clusters["eu"]
 
@@ -53,13 +58,21 @@ def test_an_older_install_is_upgraded_and_rolled_back(older_images, lab, bare):
     def members():
         listed = json.loads(advice.starling("get", "members", "-o", "json", "--context", bare[1]))
         return [member["state"] for member in listed if member["cluster"] == "eu"]
-    before = objects()
 
-    for step, peers in (([], 2), (["--rollback"], 1), ([], 2)):
+    def release():
+        rows = json.loads(advice.starling("get", "clusters", "-o", "json", "--context", bare[1]))
+        return next((row["version"], "spreads" in row["abilities"]) for row in rows if row["name"] == "eu")
+    before, older_peers = objects(), len(Workloads(eu).pods(PEERS))
+    # Releases with a second peer install the plugin only for overlay pod.
+    assert has_plugin() == (older_peers == 1)
+    assert f"starling upgrade --context {bare[0]}" in advice.starling("install", *both, status=1)
+
+    for step, peers, runs in (([], 2, newer), (["--rollback"], older_peers, older), ([], 2, newer)):
         assert installed.starling("upgrade", "--context", bare[0], *step) == 0
         installed.deploy(bare)
         assert len(Workloads(eu).pods(PEERS)) == len(Workloads(eu).ready(PEERS)) == peers
         eventually(lambda peers=peers: members() == ["alive"] * peers, 60, f"the older cluster sees {peers} peers", 1)
+        eventually(lambda runs=runs: release() == (runs, runs == newer), 60, f"the older cluster sees {runs}", 1)
         if step:
             assert objects() == before
     eventually(lambda: not has_plugin(), 60, "the plugin is gone, since no slice has overlay pod", 1)
