@@ -1,0 +1,8 @@
+# + slice/blue/qos
+#     + ceilingKbps: 50000
+apiVersion: starling.dev/v1alpha1
+kind: SignedChangeset
+metadata:
+  name: blue-dd1527645c86
+spec:
+  changeset: CtYBCAESIAI1buNcI1oDo7bRX7kh1bGOgQ0PM1TP+zYCcP+bMwewIiDSjtGQd9b/oXXDiFMMIYzIfatKBKoSWS3b32xpHS9DNSog32hiYkmDx/au4HAnobOzteyQBmhcm8Nr+2g5b8IoyZAwgICUlfuMsNEBOjUKDnNsaWNlL2JsdWUvcW9zEhcyFQoTCgtjZWlsaW5nS2JwcxIEEKCNBhgBMICAlJX7jLDRAVorc2xpY2UgYmx1ZTogMSBjcmVhdGVkLCAwIGNoYW5nZWQsIDAgZGVsZXRlZBJCEkAsPkFf5fyK5GUlQisP4KPB5PhRnUtiULJ33ILsE98uh5CxxOjugp4pXVhUcV50G5aiZbX1MzrYNdbfNPNBlc8C

@@ -1,0 +1,182 @@
+"""Records what hosts and their admin store."""
+
+import contextlib
+import json
+import pathlib
+import shutil
+import signal
+
+from . import clusters, demo, stored
+
+HEAD = "apiVersion: starling.dev/v1alpha1\nkind: Slice\n"
+# The three slices have all sections between them. The last change of blue sets its TTL, and red is deleted.
+BLUE = HEAD + """\
+metadata: {name: blue}
+spec:
+  cidr: 10.11.0.0/16
+  members:
+    - {cluster: eu-1, namespaces: [shop]}
+    - {cluster: us-1, namespaces: [shop], gateway: {type: LoadBalancer, replicas: 3}, gatewayNodes: {edge: front}}
+  access:
+    rules:
+      - {name: us-to-web, from: {cluster: us-1, namespace: shop}, to: {service: shop/web, ports: [80]}}
+      - {name: web-to-all, from: {cluster: "*", service: shop/web}, to: {service: "shop/*"}}
+  traffic:
+    policies:
+      - {services: [shop/web], weights: {eu-1: 3, us-1: 1}}
+      - {services: ["*"], order: [local, cluster/us-1, rest], minReadyPercent: 50, minReadyEndpoints: 1}
+  exports: {rules: [{services: [shop/web], clusters: [eu-1, us-1]}], servicesPerCluster: 50}
+  spread:
+    - {deployment: shop/web, replicas: 6, order: [cluster/eu-1, rest], perCluster: {min: 1, max: 5}, whenAlone: hold}
+    - {deployment: shop/jobs, replicas: 3, weights: {eu-1: 2}, lostAfter: 2m, pendingAfter: 3m, shrinkAfter: 4m}
+  isolation: {enabled: true, allowedNamespaces: [monitoring], ports: [80, {port: 53, protocol: UDP}]}
+  rotation: {interval: 12h, overlap: 5m}
+  placement:
+    labels: {tier: web}
+    quotas: {pods: "50"}
+    totalQuotas: {cpu: "8"}
+    limits: {default: {cpu: 200m}, defaultRequest: {cpu: 100m}, min: {cpu: 10m}, max: {memory: 1Gi}}
+  dns: {ttl: 3s, policy: nearest, keepLast: true, ordinaryNames: true, suffixes: [shop.example]}
+"""
+GREEN = HEAD + """\
+metadata: {name: green}
+spec:
+  overlay: none
+  members: [{cluster: eu-1, namespaces: [pay]}, {cluster: us-1, namespaces: [pay]}]
+  topology: {mode: Custom, links: [[eu-1, us-1]]}
+  qos: {ceilingKbps: 9000, guaranteedKbps: 1000, priority: 2, dscp: AF21}
+  dns: {clusterLocal: true}
+"""
+RED = HEAD + """\
+metadata: {name: red}
+spec:
+  cidr: 10.12.0.0/16
+  ipv6Cidr: fd12::/64
+  maxClusters: 4
+  members: [{cluster: eu-1, namespaces: [old]}, {cluster: us-1, namespaces: [old]}]
+  topology: {mode: HubAndSpoke, hubs: [eu-1]}
+  access: {mode: DryRun}
+  qos: {profile: green}
+"""
+QOS = "  qos: {ceilingKbps: 50000}\n"
+# The last records that peers write.
+LAST = (
+    "cluster/eu-1/claims", "slice/blue/export/eu-1/shop/web/0", "slice/blue/export/us-1/shop/db/0",
+    "slice/blue/gateway/eu-1", "slice/blue/gateway/us-1", "slice/blue/gateway/us-1/1",
+    "slice/blue/replicas/eu-1/shop/web", "slice/blue/replicas/us-1/shop/web")
+
+
+def new_key(lab: clusters.Lab, path: pathlib.Path) -> str:
+    key: str = json.loads(lab.cli("key", "new", "--out", path, "--no-passphrase", "-o", "json"))["key"]
+    return key
+
+
+def join(lab: clusters.Lab) -> tuple[clusters.Cluster, clusters.Cluster]:
+    lab.cli("init", "--name", "stored", "--out", lab.directory / "admin", "--no-passphrase")
+    first, second = lab.cluster("eu-1"), lab.cluster("us-1")
+    first.export("shop", "web", 80, [first.address], "blue")
+    first.services["services"][0]["export"]["aliases"] = ["store"]
+    first.workload("shop")  # The host forwards for it, which host.json notes.
+    first.settings = {
+        "ranges": {"pods": ["10.100.0.0/16"], "services": ["10.96.0.0/16"], "nodes": ["192.0.2.0/24"]},
+        "gateway": {"advertise": [f"{first.address}:7900", "gateway.invalid:7900"],
+                    "streamListen": f"{first.address}:7901", "streamAdvertise": [f"{first.address}:7901"]}}
+    second.services["services"].append({
+        "namespace": "shop", "name": "db", "ports": [{"port": 53, "protocol": "UDP", "appProtocol": "dns"}],
+        "endpoints": [{"address": second.address, "hostname": "db-0"}], "export": {"slice": "blue", "headless": True}})
+    second.settings = {"ranges": {"pods": ["10.101.0.0/16"]}}
+    lab.gateway_processes[second.name] = 2
+    for peer, options in ((first, []), (second, ["--label", "region=us", "--location", "40.7,-74.0"])):
+        peer.start(first.cli("token", "create", "--cluster", peer.name, *options).strip())
+        peer.wait_joined(stored.DEADLINE)
+    return first, second
+
+
+def delegate(peer: clusters.Cluster) -> None:
+    """The root grants to a team, and the team to its CI. Then the root is replaced."""
+    admin = peer.lab.directory / "admin"
+    for name, signer, options in (
+            ("team", "root", ["--capability", "slice:blue*", "--capability", "grant", "--delegate", "1"]),
+            ("ci", "team", ["--capability", "slice:blue"])):
+        key = new_key(peer.lab, admin / f"{name}.key")
+        peer.cli("grant", key, "--capability", "read", *options, "--key", admin / f"{signer}.key")
+    peer.cli("root", "rotate", "--yes", "--wait")
+
+
+def apply_slices(peer: clusters.Cluster, target: pathlib.Path) -> None:
+    admin = peer.lab.directory / "admin"
+    former = new_key(peer.lab, admin / "revoked.key")
+    peer.cli("grant", former, "--capability", "slice:green")
+    for name, text, key in (
+            ("green", GREEN, "revoked"), ("red.before", RED, "root-2"),
+            ("blue.before", BLUE.replace("ttl: 3s", "ttl: 1s"), "root-2"), ("blue", BLUE, "ci")):
+        (target / f"{name}.yaml").write_text(text)
+        peer.cli("apply", "-f", target / f"{name}.yaml", "--yes", "--wait", "--key", admin / f"{key}.key")
+    peer.cli("delete", "slice", "red", "--force", "--yes", "--wait")
+    # The revocation keeps green. The change that comes too late gives the store a refusal.
+    late = peer.lab.directory / "late.yaml"
+    peer.cli("sign", "-f", "-", "--key", admin / "revoked.key", "--out", late, stdin=GREEN.replace("9000", "8000"))
+    peer.cli("revoke", former, "--keep", "all", "--yes")
+    with contextlib.suppress(RuntimeError):
+        peer.api("/v1/changesets", demo.signed_bytes(late))
+
+
+def record_fleet(lab: clusters.Lab, target: pathlib.Path) -> None:
+    first, second = join(lab)
+    admin = lab.directory / "admin"
+    delegate(first)
+    apply_slices(first, target)
+    first.cli("drain", second.name, "--over", "1m", "--yes")
+    # A range of the first cluster, which notes the late claim.
+    second.kill(signal.SIGTERM)
+    second.settings["ranges"]["pods"].append("10.100.7.0/24")
+    second.start()
+    stored.wait_for(first, *LAST)
+    clusters.eventually(
+        lambda: stored.digests(first) == stored.digests(second), stored.DEADLINE, "both peers hold everything", 0.2)
+
+    first.cli("context", "pin")
+    first.cli("sign", "-f", "-", "--key", admin / "ci.key", "--out", target / "qos.signed.yaml", stdin=BLUE + QOS)
+    first.cli("backup", target / "eu-1.backup")
+    refusals = clusters.eventually(lambda: stored.refusals(first), stored.DEADLINE, "a refusal", 0.2)
+    stored.write(target / "expected.json", stored.description(first, second) | {"refusals": refusals})
+    # As a crash leaves it: a peer that stops turns forwarding off again.
+    shutil.copy(first.directory / "data" / "host.json", target / "eu-1.host.json")
+    for peer in (first, second):
+        stored.save_peer(peer, target)
+    stored.save_admin(admin, target)
+
+
+def record_secrets(lab: clusters.Lab, target: pathlib.Path) -> None:
+    """Adds an unused join token and a key with a passphrase. The recorded stores know neither."""
+    copy = stored.Copy(lab, target, age=60)
+    peer = copy.peer("eu-1")
+    peer.start()
+    peer.wait_joined(stored.DEADLINE)
+    copy.cli(peer, "token", "create", "--cluster", "ap-1", "--out", target / "ap-1.token")
+    copy.cli(peer, "key", "new", "--out", target / "admin" / "locked.key")
+
+
+def record_founding(lab: clusters.Lab, target: pathlib.Path) -> None:
+    """A ClusterSet of two root holders whose first peer waits, and a token with a reserved key for the next cluster."""
+    target, admin = target / "founding", lab.directory / "admin"
+    target.mkdir()
+    other, its_next = (new_key(lab, lab.directory / name) for name in ("other.key", "other-2.key"))
+    lab.cli("init", "--name", "founding", "--out", admin, "--no-passphrase",
+            "--root-key", other, "--next-root-key", its_next, "--threshold", "1")
+    peer = lab.cluster("eu-1")
+    token = lab.cli("token", "create", "--cluster", peer.name).strip()
+    lab.cli("token", "create", "--cluster", "us-1", "--label", "region=us",
+            "--seed", f"{peer.address}:{peer.gossip_port}", "--out", target / "us-1.token")
+    peer.start(token)
+    stored.wait_for_phase(peer, "waiting")
+    stored.write(target / "expected.json", stored.description(peer))
+    stored.save_peer(peer, target)
+    stored.save_admin(admin, target)
+
+
+def record(target: pathlib.Path) -> None:
+    for step in (record_fleet, record_secrets, record_founding):
+        with contextlib.closing(clusters.Lab()) as lab:
+            lab.passphrase.write_text(stored.PASSPHRASE + "\n")
+            step(lab, target)
