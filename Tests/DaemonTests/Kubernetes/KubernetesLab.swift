@@ -185,7 +185,8 @@ final class KubernetesLab: Sendable {
   enum Servers: String, Sendable {
     case fake, real
 
-    static var available: [Servers] { RealServers.obstacle == nil ? [.fake, .real] : [.fake] }
+    /// For tests that inject no fault: a fake shows nothing that a real server does not.
+    static var available: [Servers] { [RealServers.obstacle == nil ? .real : .fake] }
   }
 
   /// One for the time of `body`.

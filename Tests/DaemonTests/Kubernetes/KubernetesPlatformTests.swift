@@ -8,7 +8,7 @@ import Testing
 @testable import Daemon
 @testable import KubernetesIO
 
-/// Whole peers against API servers: fakes always, real ones where they are named.
+/// Whole peers against API servers: real ones where they are named, otherwise fakes.
 @Suite(.serialized, .adapter) struct KubernetesPlatformTests {
   @Test(arguments: KubernetesLab.Servers.available)
   func anExportReachesTheOtherCluster(_ servers: KubernetesLab.Servers) async throws {

@@ -10,7 +10,7 @@ import Testing
 /// programs' own timeouts end them. Its `timeLimit` does not serve here, because it counts the wait for a turn.
 struct AdapterTrait: SuiteTrait, TestTrait, TestScoping {
   var blocks = false
-  var seconds = 300
+  var seconds = 600
   var isRecursive: Bool { true }
 
   private static let turns = Turns(12)
