@@ -20,7 +20,7 @@ SLOW = ("not kubernetes and slow", "kubernetes and slow")
 
 CLUSTER_PARTS, MUTANT_PARTS = 10, 6
 # Host tests wait more than they compute. Clusters compute, so one lab runs at a time.
-SIDE_BY_SIDE = ["-n", "3", "--dist", "loadfile"]
+SIDE_BY_SIDE = ["-n", "4", "--dist", "loadfile"]
 # Swift Testing's own limit cancels a task, which does not end a loop that only computes.
 SWIFT_SILENCE_SECONDS = 900
 # Swift Testing ends with EX_UNAVAILABLE if no test matches (swift-testing, SwiftPMEntryPoint.swift).
@@ -90,7 +90,8 @@ class Tiers:
         if not is_built:
             return
         self.run.start("warnings", "sh", "-c", NO_WARNINGS).wait()
-        cores = self._swift("cores", r"^DaemonTests\.", *IDLE)
+        # The order of hash tables is the only chance in these tests.
+        cores = self._swift("cores", r"^DaemonTests\.", *IDLE, "env", "SWIFT_DETERMINISTIC_HASHING=1")
         seeds = self.run.start("seeds", *IDLE, "deploy/swarm")
         starts_servers = has_api_servers and not os.environ.get("STARLING_TEST_KUBECONFIGS")
         servers = ["deploy/lab", "--api-servers"] if starts_servers else []
