@@ -16,6 +16,18 @@ from lab.workloads import GATEWAYS, PEERS, Workloads
 pytestmark = pytest.mark.disruptive
 
 
+def ask_doctor(context):
+    """The runs overlap: one that tries the dead peer first waits 15 s for it, and by then the peer is almost back."""
+    runs = []
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        def finding():
+            for run in runs:
+                if run.done() and not run.exception() and "PeerDegraded" in run.result():
+                    return run.result()["PeerDegraded"]
+            runs.append(pool.submit(installed.findings, context))
+        return eventually(finding, 120, f"doctor names the lost peer from {context}", 3)
+
+
 @contextlib.contextmanager
 def without_the_leaders_node(lab):
     """The block begins when the cluster has recovered. The node returns after it, and has to serve its Pods again."""
@@ -23,10 +35,6 @@ def without_the_leaders_node(lab):
     workloads, node = Workloads(eu), eu.nodes[1]
     workloads.concentrate_on(node)
     peers = workloads.identities(), members()
-
-    def ask_doctor(context):
-        return eventually(lambda: installed.findings(context).get("PeerDegraded"), 120,
-                          f"doctor names the lost peer from {context}", 1)
     try:
         findings = []
         with concurrent.futures.ThreadPoolExecutor() as pool:
