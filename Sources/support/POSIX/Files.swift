@@ -38,7 +38,7 @@ public enum Files {
     var count = 0
     while true {
       if count == bytes.count {
-        bytes += repeatElement(0, count: min(count - 1, limit - count) + 1)
+        bytes += [UInt8](repeating: 0, count: min(count - 1, limit - count) + 1)
       }
       let new = bytes.withUnsafeMutableBytes { buffer in
         Glibc.read(file, buffer.baseAddress.map { $0 + count }, buffer.count - count)
