@@ -79,7 +79,7 @@ package enum KubernetesPeer {
   ) async throws -> [KubernetesObject] {
     let response: APIResponse
     do throws(TransportFailure) {
-      response = try await transport.send(
+      response = try await transport.sendPatiently(
         .list(.pods, namespace: namespace, labelSelector: labels, limit: 100))
     } catch {
       throw KubeconfigAdvice.failed("\(address)", error, context: context(address))
