@@ -14,7 +14,7 @@ struct ImageOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "A folder that deploy/release made. Its images are imported on every node, without a registry.",
+      "A folder of deploy/images or deploy/release. Its images are imported on every node, without a registry.",
       valueName: "folder"))
   var from: String?
 
