@@ -17,7 +17,7 @@ pytestmark = pytest.mark.disruptive
 
 
 def ask_doctor(context):
-    """The runs overlap: one that tries the dead peer first waits 15 s for it, and by then the peer is almost back."""
+    """The runs overlap: one that tries the dead peer first waits 15 s for it, until the peer is almost back."""
     runs = []
     with concurrent.futures.ThreadPoolExecutor() as pool:
         def finding():
