@@ -16,7 +16,8 @@ from lab.kube.shell import LabError
 
 PODS = "/api/v1/namespaces/starling-system/pods"
 EXEC = "client.authentication.k8s.io/v1"
-PLUGIN = f"""#!{sys.executable}
+# The interpreter itself: the path of its link in the clone can have a space, which ends the name after `#!`.
+PLUGIN = f"""#!{os.path.realpath(sys.executable)}
 import json, os, sys
 info = json.loads(os.environ["KUBERNETES_EXEC_INFO"])
 print("open the login page", file=sys.stderr, flush=True)
