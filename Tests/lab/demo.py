@@ -234,10 +234,11 @@ def look_around(lab):
     for command in ("status", "members", "get slices", f"explain {NAME}", "log"):
         print(f"  {starling} {command} --peer unix://{first.socket}")
     if lab.isolated:
-        host, _, server = first.workloads["shop"]
+        host, _, _ = first.workloads["shop"]
         is_nested = os.readlink("/proc/self/ns/user") != INITIAL_USER_NAMESPACE
         enter = f"nsenter --target {os.getpid()} --user --mount --preserve-credentials " if is_nested else ""
-        print(f"  {enter}ip netns exec {host.name} python3 -c 'import socket; ...'   # DNS at {server}")
+        address = first.resolve("shop", NAME)[1][0]
+        print(f"  {enter}ip netns exec {host.name} curl --noproxy '*' http://{address}:8080/   # {NAME}")
     print("\nTo end it: Ctrl-C", flush=True)
 
 
