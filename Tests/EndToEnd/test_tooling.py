@@ -91,10 +91,13 @@ def test_cluster_tests_say_what_a_machine_lacks(tmp_path):
     assert "this machine cannot run clusters: " in done.stdout
 
 
-@pytest.mark.parametrize("name", ["build", "demo", "lab", "lint", "older-programs", "prepare", "sync-chart", "test"])
+@pytest.mark.parametrize("name", [
+    "bench", "build", "demo", "fuzz", "images", "lab", "lint", "model-check", "older-programs", "prepare", "sync-chart",
+    "test", "tools"])
 def test_a_script_explains_itself_and_refuses_an_unknown_option(name):
     def run(option):
-        return subprocess.run([ROOT / "deploy" / name, option], capture_output=True, text=True, timeout=120)
+        return subprocess.run(["env", "--unset=STARLING_BIN", ROOT / "deploy" / name, option],
+                              capture_output=True, text=True, timeout=120)
     helped, refused = run("--help"), run("--unknown")
     assert helped.returncode == 0 and helped.stdout
     assert refused.returncode == 2 and f"deploy/{name}: " in refused.stderr

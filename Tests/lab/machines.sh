@@ -2,9 +2,10 @@
 # Runs a command as another kind of machine would, in network and mount namespaces of its own. Start it as root.
 # Usage: Tests/lab/machines.sh root|user|user-namespace|container|no-ip|no-nft COMMAND ...
 set -euo pipefail
+[ $# -gt 1 ] || { sed -n '2,3s/^# //p' "$0" >&2 && exit 2; }
 [ -n "${INSIDE:-}" ] || INSIDE=1 exec unshare --net --mount "$0" "$@"
 unset INSIDE
-kind=${1:-} && shift
+kind=$1 && shift
 ip link set lo up
 mkdir -p /run/netns && mount -t tmpfs -o mode=755 none /run/netns
 mount -t tmpfs -o mode=755 none /dev/net

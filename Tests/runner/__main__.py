@@ -57,7 +57,7 @@ def main() -> int:
                 PARTS[name](tiers)
         else:
             (tiers.full if options.tier == "full" else tiers.usual)()
-            print(f"\nleft out: {LEFT_OUT[options.tier]}")
+            print(f"\nleft out: {LEFT_OUT[options.tier] if run.reports else 'all tests, because the build failed'}")
     return 0 if summarise(run, options.strict) else 1
 
 

@@ -39,7 +39,7 @@ class Stage:
         self._ended_tests = 0
         self._unfinished: collections.Counter[str] = collections.Counter()
         self._last_lines: collections.deque[str] = collections.deque(maxlen=LAST_LINES)
-        self._has_shown_failure = False
+        self._has_shown_failure = self._is_stopped = False
         self._over = threading.Event()
         say(f"{name}: started")
         # A file and not a pipe: a process that a test leaves behind would keep a pipe open.
@@ -63,7 +63,7 @@ class Stage:
         """Interrupts it, so that its labs are removed, and kills it if that does not end it."""
         for kind in (signal.SIGINT, signal.SIGKILL):
             if not self._over.is_set():
-                self._good_statuses = ()
+                self._is_stopped = True
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(self._process.pid, kind)
                 self._over.wait(CLEAN_UP_SECONDS)
@@ -100,11 +100,11 @@ class Stage:
             self._say(f"{self.name}: {line[:LINE_LIMIT]}")
 
     def _conclude(self) -> None:
-        self.has_passed = self._process.returncode in self._good_statuses
+        self.has_passed = self._process.returncode in self._good_statuses and not self._is_stopped
         if self.has_passed:
             self._say(f"{self.name}: passed in {clock(self.seconds)}")
             return
         details = [] if self._has_shown_failure else list(self._last_lines)
         details += [f"did not end: {test}" for test in +self._unfinished][:LAST_LINES]
-        self._say("\n    ".join([
-            f"{self.name}: FAILED with status {self._process.returncode}; its output is in {self._log}", *details]))
+        outcome = "interrupted" if self._is_stopped else f"FAILED with status {self._process.returncode}"
+        self._say("\n    ".join([f"{self.name}: {outcome}; its output is in {self._log}", *details]))

@@ -388,7 +388,7 @@ def version():
     return run([program, "--version"], "starling").strip()
 
 
-def main():
+def arguments() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="deploy/images",
         description="Makes the images starling and starling-node as archives (OCI and docker save).")
@@ -401,6 +401,11 @@ def main():
                         "programs are linked with")
     parser.add_argument("--fast", action="store_true", help="for trials and tests: the quick build, in larger archives")
     parser.add_argument("--json", action="store_true", help="one JSON object a line")
+    return parser
+
+
+def main():
+    parser = arguments()
     options = parser.parse_args()
     try:
         given = options.out != parser.get_default("out")

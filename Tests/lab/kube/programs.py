@@ -87,4 +87,4 @@ def build_starling(names: Sequence[str] = ("starling", "starling-node", "starlin
         os.environ["STARLING_BIN"] = done.stdout.splitlines()[-1]
     folder = pathlib.Path(os.environ["STARLING_BIN"])
     if missing := [name for name in names if not os.access(folder / name, os.X_OK)]:
-        raise LabError(f"STARLING_BIN: {folder} lacks {', '.join(missing)}; without the variable they are built")
+        raise LabError(f"STARLING_BIN: {folder} lacks {', '.join(missing)}; unset it to build the programs")
