@@ -145,6 +145,31 @@ import Testing
     #expect(gone.map(\.arguments) == ["link del sx-blue"])
   }
 
+  @Test func aNewWayIsCompleteBeforeTheOldOneGoes() throws {
+    func items(_ gateways: [String: String]) throws -> Set<KernelItem> {
+      var (out, hops) = (Set<KernelItem>(), [IPAddress]())
+      for (inner, outer) in gateways {
+        let address = try #require(IPAddress(inner))
+        let underlay = try #require(IPAddress(outer))
+        let hardware = KernelPlan.hardware(of: underlay)
+        out.insert(.neighbour(address, hardware: hardware, device: "sx"))
+        out.insert(.forwarding(hardware: hardware, to: underlay, device: "sx"))
+        hops.append(address)
+      }
+      let range = try #require(IPPrefix("10.11.0.0/16"))
+      return out.union([.route(range, hops: hops.sorted(), device: "sx")])
+    }
+    func steps(to gateways: [String: String]) throws -> [String] {
+      let before = try items(["10.11.16.1": "10.0.0.1", "10.11.16.2": "10.0.0.2"])
+      return KernelPlan.commands(desired: try items(gateways), observed: before, namespace: "s")
+        .map { $0.arguments.split(separator: " ").prefix(2).joined(separator: " ") }
+    }
+    let leaving = try steps(to: ["10.11.16.1": "10.0.0.1"])
+    #expect(leaving == ["route replace", "neigh del", "fdb del"])
+    let moving = try steps(to: ["10.11.16.1": "10.0.0.1", "10.11.16.2": "10.0.0.3"])
+    #expect(moving == ["fdb replace", "neigh replace", "fdb del"])
+  }
+
   @Test func rulesLetPassWhatIsNamedOnly() throws {
     let rules = try plan().rules
     #expect(rules.contains("priority filter; policy drop"))

@@ -15,8 +15,8 @@ public enum KernelItem: Hashable, Sendable {
     switch self {
     case .device: 0
     case .address: 1
-    case .neighbour: 2
-    case .forwarding: 3
+    case .forwarding: 2
+    case .neighbour: 3
     // IPv6 takes a hop only where a route says that it is behind the same device.
     case .route(_, let hops, _): hops.isEmpty ? 4 : 5
     }
@@ -46,6 +46,8 @@ public struct KernelPlan: Hashable, Sendable {
 
   /// Returns the commands that turn the observed items into the desired items.
   ///
+  /// Packets pass between two commands, so a new way is complete before any part of the old one goes.
+  ///
   /// - Parameter namespace: of the agent's own, where there is one: devices are made outside, so
   ///   that their packets go through the node's own network.
   public static func commands(
@@ -66,16 +68,17 @@ public struct KernelPlan: Hashable, Sendable {
       observed.subtracting(desired).compactMap { item -> String? in
         if case .device(let name, _, _, _) = item { name } else { nil }
       })
+    var last: [Command] = []
     for item in sorted(observed.subtracting(desired)).reversed() {
       if case .device = item {
         out.append(remove(item, namespace))
       } else if !renewed.contains(item.deviceName), !isReplaced(item, desired) {
-        out.append(remove(item, namespace))
+        last.append(remove(item, namespace))
       }
     }
     let kept = observed.filter { !renewed.contains($0.deviceName) }
     for item in sorted(desired.subtracting(kept)) { out += make(item, namespace) }
-    return out
+    return out + last
   }
 
   /// `replace` does it in one step, without a moment in which packets are lost.
@@ -84,6 +87,8 @@ public struct KernelPlan: Hashable, Sendable {
       switch (item, other) {
       case (.route(let a, _, _), .route(let b, _, _)): a == b
       case (.neighbour(let a, _, let d), .neighbour(let b, _, let e)): a == b && d == e
+      // Linux keeps one destination for a unicast address (`vxlan_fdb_update_existing` in vxlan_core.c).
+      case (.forwarding(let a, _, let d), .forwarding(let b, _, let e)): a == b && d == e
       default: false
       }
     }
