@@ -139,14 +139,18 @@ public final class Gateway: Sendable {
   }
 
   /// Says goodbye on every session, removes the devices, joins the threads. The port is free after.
-  public func stop() {
+  public func stop() { stop(lingering: {}) }
+
+  /// Stops, and runs `lingering` after the goodbye. Meanwhile the packets that remote gateways sent before they heard
+  /// it are still delivered. `lingering` must not call this gateway.
+  public func stop(lingering: () -> Void) {
     let running = threads.withLock { threads in
       defer { threads = [] }
       return threads
     }
     guard !running.isEmpty else { return }
     state.lock.withLock { state in
-      state.handle(.stop)
+      state.stop(lingering: lingering)
       stopEvent.signal()
     }
     inbox.event.signal()

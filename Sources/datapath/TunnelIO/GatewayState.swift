@@ -71,6 +71,18 @@ package struct GatewayState {
     for answer in exchange(&answers, with: []) { handle(answer) }
   }
 
+  /// Says goodbye on every session, calls `lingering` while the sessions still take packets, and closes them.
+  mutating func stop(lingering: () -> Void) {
+    var effects: [TunnelEffect] = []
+    var rest: [TunnelEffect] = []
+    control.handle(.stop, now: SystemClock.now, effects: &effects)
+    for effect in effects {
+      if case .sendMessage = effect { perform(effect) } else { rest.append(effect) }
+    }
+    lingering()
+    for effect in rest { perform(effect) }
+  }
+
   mutating func takeEvents() -> [GatewayEvent] {
     defer { events = [] }
     return events

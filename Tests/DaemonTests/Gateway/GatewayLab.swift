@@ -158,6 +158,7 @@ final class DatagramRelay: Sendable {
   private let stopped = Atomic<Bool>(false)
   /// One datagram in this many is lost; 0: none.
   private let lossOneIn = Atomic<Int>(0)
+  private let isOneWay = Atomic<Bool>(false)
   private let finished = DispatchSemaphore(value: 0)
 
   init(file: Int32, a: (String, UInt16), b: (String, UInt16)) {
@@ -170,6 +171,8 @@ final class DatagramRelay: Sendable {
   }
 
   var recorded: [Seen] { seen.withLock { $0 } }
+
+  func loseAllFromB() { isOneWay.store(true, ordering: .relaxed) }
 
   func lose(oneIn count: Int) { lossOneIn.store(count, ordering: .relaxed) }
 
@@ -200,6 +203,7 @@ final class DatagramRelay: Sendable {
       number += 1
       let loss = lossOneIn.load(ordering: .relaxed)
       if loss > 0, number % loss == 0 { continue }
+      if !toB, isOneWay.load(ordering: .relaxed) { continue }
       send(bytes, toB: toB)
     }
     finished.signal()

@@ -51,13 +51,21 @@ struct StarlingGateway: ParsableCommand {
       Self.say(GatewayReport.listening(gateway.status()))
       if let metrics { try serveMetrics(metrics, gateway) }
       serve(gateway, keeper, signals)
-      gateway.stop()
+      gateway.stop(lingering: Self.linger)
       keeper.removeStatus()
     } catch {
       Self.complain("\(error)")
       // EX_CONFIG of sysexits(3): a restart does not mend it.
       throw ExitCode(78)
     }
+  }
+
+  /// In a Pod, waits for the packets that are under way: nodes send through the other gateways already. A host switches
+  /// only when this gateway has ended, so there the wait would lose more than it saves.
+  private static func linger() {
+    // The kubelet sets it in every container (kubernetes.io, "Accessing the Kubernetes API from a Pod").
+    guard getenv("KUBERNETES_SERVICE_HOST") != nil else { return }
+    Thread.sleep(forTimeInterval: 0.5)
   }
 
   /// False if a signal stops it before.
