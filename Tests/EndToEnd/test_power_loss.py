@@ -73,4 +73,6 @@ def test_a_reused_port_fails_only_where_it_does_with_a_plain_service(lab, loss):
 def test_requests_into_the_cluster_do_not_wait_for_kubernetes(loss):
     requests = loss.outage.inbound.requests
     before = sorted((one for one in requests if one.began < loss.outage.marked), key=lambda one: one.began)
-    assert {one for one in before[-disruptions.FINAL_ANSWERS:] if one.error} <= disruptions.from_stale_ports(requests)
+    # The test sees the mark some time after Kubernetes has set it.
+    latest = before[-2 * disruptions.FINAL_ANSWERS:]
+    assert {one for one in latest if one.error} <= disruptions.from_stale_ports(requests)
