@@ -12,6 +12,8 @@ mcsTypes: null
 dataPath: ""
 # The ResourceQuota without which GKE admits no Pod of a system priority class.
 priorityQuota: true
+# The NetworkPolicy that exempts Starling's Pods from the other policies of their namespace.
+networkPolicy: true
 # Keys of annotations that the cluster's webhooks add to the peer's Services, EndpointSlices and gateways.
 allowedAnnotations: []
 

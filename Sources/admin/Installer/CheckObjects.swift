@@ -66,6 +66,13 @@ public enum CheckObjects {
         ]
       ])
     pod.json["metadata"]?["labels"] = labels
+    // Some clusters give each new namespace a policy that denies by default, and a slice may allow only other ports.
+    let open: JSON = [
+      "podSelector": ["matchLabels": labels], "policyTypes": ["Ingress", "Egress"],
+      "ingress": [.empty], "egress": [.empty],
+    ]
+    var policy = KubernetesObject(.networkPolicies, Self.pod, ["spec": open])
+    policy.setAnnotations([K8s.NetworkPolicy.wideningKey: "accepted"])
     return [
       InstallObject(.pods, pod),
       InstallObject(
@@ -79,6 +86,7 @@ public enum CheckObjects {
             ]
           ])),
       InstallObject(exports, KubernetesObject(exports, key)),
+      InstallObject(.networkPolicies, policy),
     ]
   }
 

@@ -64,5 +64,6 @@ extension ResourceType {
     .namespaces, .customResources, .serviceAccounts, .secrets, .configMaps, .services,
     .statefulSets, .daemonSets, .clusterRoles, .clusterRoleBindings, .roles, .roleBindings,
     .admissionPolicies, .admissionBindings, .deployments, .podDisruptionBudgets, .resourceQuotas,
+    .networkPolicies,
   ]
 }

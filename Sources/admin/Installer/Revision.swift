@@ -9,8 +9,11 @@ public struct Revision: Hashable, Sendable {
   public static let secret = ObjectKey(
     namespace: ClusterSurvey.namespace, name: "starling-previous")
 
-  /// Types that a rollback leaves as they are. Secrets hold the peers' keys, and older releases accept newer CRDs.
-  public static let kept: Set<ResourceType> = [.namespaces, .customResources, .secrets]
+  /// Types that a rollback leaves as they are. Secrets hold the peers' keys, and older releases accept newer CRDs. They
+  /// need the NetworkPolicy too.
+  public static let kept: Set<ResourceType> = [
+    .namespaces, .customResources, .secrets, .networkPolicies,
+  ]
 
   public init(_ objects: [InstallObject]) {
     self.objects = objects

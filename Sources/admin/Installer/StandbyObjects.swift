@@ -26,7 +26,10 @@ public enum StandbyObjects {
         "readinessProbe": ["tcpSocket": ["port": .integer(port)], "periodSeconds": 1],
       ])
     ]
-    return InstallObject(.pods, KubernetesObject(.pods, key, ["spec": spec]))
+    var pod = KubernetesObject(.pods, key, ["spec": spec])
+    // The NetworkPolicy of the manifests selects this label.
+    pod.json["metadata"]?["labels"] = .texts([Ownership.partOf: ObjectNames.manager])
+    return InstallObject(.pods, pod)
   }
 
   /// Returns the EndpointSlice that adds the Pod to the peers' DNS Service. The endpoint counts as terminating, so

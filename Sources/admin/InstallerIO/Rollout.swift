@@ -48,7 +48,8 @@ struct Rollout: Sendable {
   private func apply(_ revision: Revision, _ detector: LossDetector) async throws {
     var detector = detector
     let images = revision.images
-    try await client.apply(revision.objects.filter { !Self.workloads.contains($0.type) })
+    try await client.apply(
+      manifests: revision.objects.filter { !Self.workloads.contains($0.type) }, progress)
     for (type, name) in zip(Self.workloads, ["node agents", "standby name servers", "peers"]) {
       for workload in revision.objects where workload.type == type {
         try await client.apply(workload)

@@ -5,6 +5,7 @@ public enum Manifests {
   public static let files: [String: [UInt8]] = [
     "namespace.yaml": PackageResources.namespace_yaml,
     "quota.yaml": PackageResources.quota_yaml,
+    "network.yaml": PackageResources.network_yaml,
     "crds/clusterpeers.yaml": PackageResources.clusterpeers_yaml,
     "crds/nodenetworks.yaml": PackageResources.nodenetworks_yaml,
     "crds/signedchangesets.yaml": PackageResources.signedchangesets_yaml,

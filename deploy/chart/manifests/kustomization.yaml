@@ -6,6 +6,7 @@ kind: Kustomization
 resources:
   - namespace.yaml
   - quota.yaml
+  - network.yaml
   - crds/clusterpeers.yaml
   - crds/nodenetworks.yaml
   - crds/signedchangesets.yaml

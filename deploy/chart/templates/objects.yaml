@@ -16,6 +16,7 @@ The objects are those of deploy/kubernetes: this template reads the copies that 
 {{- $omitted := list }}
 {{- if eq (get $options "STARLING_KUBERNETES_DATA_PATH") "gateways" }}{{ $omitted = append $omitted "DaemonSet" }}{{ end }}
 {{- if eq (toString .Values.priorityQuota) "false" }}{{ $omitted = append $omitted "ResourceQuota" }}{{ end }}
+{{- if eq (toString .Values.networkPolicy) "false" }}{{ $omitted = append $omitted "NetworkPolicy" }}{{ end }}
 {{- range $file := $kustomization.resources }}
 {{- if not (or (eq $file "namespace.yaml") (hasPrefix "crds/" $file)) }}
 {{- $text := $.Files.Get (print "manifests/" $file) | required (printf "the chart lacks %s: run deploy/sync-chart" $file) }}

@@ -8,6 +8,10 @@ extension K8s {
 
     public init(_ object: KubernetesObject) { self.object = object }
 
+    /// The annotation by which the policy's owner accepts that it adds up with what a slice allows.
+    public static let wideningKey = "starling.dev/widening"
+    public var acceptsWidening: Bool { annotations[Self.wideningKey] == "accepted" }
+
     /// The ingress rules, then the egress rules.
     public var rules: [Rule] {
       object.spec.items("ingress").map { Rule(json: $0, peers: "from") }
