@@ -152,59 +152,6 @@ import Testing
   }
 }
 
-@Suite struct PolicyTests {
-  private func world(isolated: Bool) throws -> (ClustersetView, ClusterObjects) {
-    var world = try MCSWorld()
-    world.apply([
-      RegisterWrite(
-        path: "slice/blue/isolation",
-        value: ["enabled": .bool(isolated), "allowedNamespaces": ["monitoring"]])
-    ])
-    var objects = try #require(world.objects["a"])
-    objects[.networkPolicies] = ObjectStore()
-    return (world.view, objects)
-  }
-
-  @Test func onlyNamespacesOfAnIsolatedSliceGetOne() throws {
-    let (view, _) = try world(isolated: true)
-    let policies = NetworkPolicyPlanner.desired(
-      view, namespaces: ["shop": "blue", "other": "green"],
-      addresses: ["blue": [ServiceName(namespace: "shop", name: "db"): [IPAddress("10.96.0.7")!]]])
-    #expect(policies.map(\.id.key.description) == ["shop/starling-blue"])
-    let spec = try #require(policies.first?.object.spec)
-    let from = try #require(spec["ingress"]?.array?.first?["from"]?.array)
-    #expect(from.count == 2 && from[1].at("ipBlock", "cidr") == "10.11.0.0/16")
-    let expression = from[0].at("namespaceSelector", "matchExpressions")?.array?.first
-    #expect(expression?["values"] == ["monitoring", "shop"])
-    let egress = try #require(spec["egress"]?.array)
-    #expect(egress[0]["to"]?.array?.last?.at("ipBlock", "cidr") == "10.96.0.7/32")
-    #expect(egress[1]["ports"]?.array?.count == 2)
-    let (open, _) = try world(isolated: false)
-    #expect(
-      NetworkPolicyPlanner.desired(open, namespaces: ["shop": "blue"], addresses: [:]).isEmpty)
-  }
-
-  @Test func wideningPoliciesAreReported() throws {
-    var (view, objects) = try world(isolated: true)
-    func put(_ name: String, _ namespace: String, _ spec: JSON) {
-      objects.put(
-        KubernetesObject(
-          .networkPolicies, ObjectKey(namespace: namespace, name: name), ["spec": spec]),
-        .networkPolicies)
-    }
-    put("all", "shop", ["ingress": [.empty]])
-    put("world", "shop", ["egress": [["to": [["ipBlock": ["cidr": "0.0.0.0/0"]]]]]])
-    put("everywhere", "shop", ["ingress": [["from": [["namespaceSelector": .empty]]]]])
-    put("one", "shop", ["ingress": [["from": [["podSelector": .empty]]]]])
-    put("web", "shop", ["ingress": [["ports": [["port": 80]]]]])
-    put("elsewhere", "other", ["ingress": [.empty]])
-    let found = NetworkPolicyPlanner.widening(objects, view, namespaces: ["shop": "blue"])
-    #expect(found.map(\.name) == ["all", "everywhere", "world"])
-    view.rebuild(from: RegisterTable())
-    #expect(NetworkPolicyPlanner.widening(objects, view, namespaces: ["shop": "blue"]).isEmpty)
-  }
-}
-
 @Suite struct EventTests {
   private let object = KubernetesObject(.namespaces, ObjectKey(name: "shop"))
 

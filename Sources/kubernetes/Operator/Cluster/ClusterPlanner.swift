@@ -35,6 +35,7 @@ public struct ClusterPlanner: Sendable {
 
   private var kept: [ObjectDiffer.Action] = []
   private var namespaces: [String: String] = [:]
+  private var ports: [String: IsolationPorts] = [:]
   private var isStale = true
 
   public init(_ configuration: Configuration) {
@@ -57,19 +58,26 @@ public struct ClusterPlanner: Sendable {
   ) -> [ObjectDiffer.Action] {
     let isConcerned = changed.contains {
       Self.watched.contains($0.type) || $0.type == .namespaces
-        || ($0.type == .services
-          && [ClusterDNSPlanner.serviceName, ClusterDNSPlanner.standbyName].contains($0.key.name))
+        || ($0.type == .services && isRead($0.key, view))
+        || ($0.type == .slices && view.slices[$0.key.name]?.isolation.enabled == true)
     }
+    let oldPorts = exchange(
+      &ports,
+      with: view.slices.compactMapValues { [configuration] in
+        IsolationPorts($0, cluster: configuration.cluster)
+      })
     statements = nil
     guard
       isStale || isConcerned || isViewChanged || !services.readdressed.isEmpty
-        || services.namespaces != namespaces
+        || services.namespaces != namespaces || ports != oldPorts
     else { return kept }
     isStale = false
     namespaces = services.namespaces
-    var desired = NetworkPolicyPlanner.desired(
-      view, namespaces: namespaces, addresses: services.addresses,
+    let policies = NetworkPolicyPlanner(
+      view: view, objects: objects, cluster: configuration.cluster, namespaces: namespaces,
+      addresses: services.addresses,
       gateways: services.configuration.usesGatewayPath ? configuration.namespace : nil)
+    var desired = policies.desired
     desired += PlacementPlanner.desired(view, namespaces: namespaces, objects)
     desired += ClusterProperties.desired(
       cluster: configuration.cluster, clusterSet: configuration.clusterSet, .clusterProperties)
@@ -81,21 +89,21 @@ public struct ClusterPlanner: Sendable {
       configuration.dns, configMaps: configuration.dnsConfigMaps,
       zones: configuration.zones + ReverseZones.of(configuration.cluster, in: view),
       servers: ClusterDNSPlanner.servers(objects, namespace: configuration.namespace), objects)
-    statements = findings(view, objects)
+    statements = findings(view, objects).union(policies.statements)
     return kept
+  }
+
+  /// Whether the plan depends on a Service.
+  private func isRead(_ service: ObjectKey, _ view: ClustersetView) -> Bool {
+    [ClusterDNSPlanner.serviceName, ClusterDNSPlanner.standbyName].contains(service.name)
+      || NetworkPolicyPlanner.dnsNamespaces.contains(service.namespace)
+      || namespaces[service.namespace].flatMap { view.slices[$0] }?.isolation.enabled == true
   }
 
   private func findings(
     _ view: ClustersetView, _ objects: ClusterObjects
   ) -> Set<EventRecorder.Statement> {
     var out: Set<EventRecorder.Statement> = []
-    for policy in NetworkPolicyPlanner.widening(objects, view, namespaces: namespaces) {
-      out.insert(
-        EventRecorder.Statement(
-          policy, .networkPolicies, isWarning: true, reason: "IsolationWidened",
-          note: "this policy allows all traffic into or out of a namespace of the isolated slice "
-            + "\(namespaces[policy.namespace] ?? "")"))
-    }
     for (namespace, slice) in namespaces {
       guard let object = objects[ObjectID(.namespaces, ObjectKey(name: namespace))] else {
         continue

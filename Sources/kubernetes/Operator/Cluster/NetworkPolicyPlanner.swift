@@ -1,77 +1,123 @@
-public import Base
-public import Kubernetes
-public import Slices
+internal import Base
+internal import Kubernetes
+internal import Slices
 
 /// Plans a NetworkPolicy for each namespace of an isolated slice. The policy allows traffic only with the slice's
 /// namespaces, the allowed namespaces, the slice's addresses and DNS.
 ///
 /// The policy needs a CNI that enforces it. The node agents enforce membership with any CNI.
-public enum NetworkPolicyPlanner {
-  /// The limit on addresses of imported Services in one policy. Some CNIs match them before translation.
-  static let addressLimit = 512
+struct NetworkPolicyPlanner {
+  let view: ClustersetView
+  let objects: ClusterObjects
+  let cluster: String
+  /// The slice of each namespace that takes part.
+  let namespaces: [String: String]
+  /// The addresses of derived Services, keyed by slice.
+  var addresses: [String: [ServiceName: [IPAddress]]] = [:]
+  /// The namespace of the gateways, if the slices' traffic comes from their Pods and goes to them.
+  var gateways: String?
 
-  /// Returns a NetworkPolicy for each namespace whose slice has isolation enabled.
-  ///
-  /// - Parameters:
-  ///   - namespaces: the slice of each namespace that takes part.
-  ///   - addresses: the addresses of derived Services, keyed by slice.
-  ///   - gateways: the namespace of the gateways, if the slices' traffic comes from their Pods and goes to them.
-  public static func desired(
-    _ view: ClustersetView, namespaces: [String: String],
-    addresses: [String: [ServiceName: [IPAddress]]], gateways: String? = nil
-  ) -> [DesiredObject] {
-    namespaces.sorted { $0.key < $1.key }.compactMap { namespace, name in
-      guard let slice = view.slices[name], slice.isolation.enabled else { return nil }
-      let members = namespaces.filter { $0.value == name }.keys
-      return DesiredObject(
-        .networkPolicies, ObjectKey(namespace: namespace, name: self.name(of: name)),
-        labels: [ObjectNames.slice: name],
-        ["spec": spec(slice, Set(members), addresses[name] ?? [:], gateways)])
+  /// The limit on entries for the ClusterIPs of imports in one policy. Some CNIs match them before translation.
+  static let addressLimit = 512
+  /// The namespaces in which a Service with port 53 is taken for the cluster's DNS.
+  static let dnsNamespaces = [ClusterDNSPlanner.namespace, openShiftDNS]
+  private static let openShiftDNS = "openshift-dns"
+
+  static func name(of slice: String) -> String { "starling-\(slice)" }
+
+  /// The isolated slices that have a namespace here, ascending.
+  var isolated: [SliceView] {
+    Set(namespaces.values).sorted().compactMap { view.slices[$0] }.filter(\.isolation.enabled)
+  }
+
+  var desired: [DesiredObject] {
+    isolated.flatMap { slice in
+      let members = namespaces.filter { $0.value == slice.name }.keys.sorted()
+      let spec = spec(slice, Set(members))
+      return members.map {
+        DesiredObject(
+          .networkPolicies, ObjectKey(namespace: $0, name: Self.name(of: slice.name)),
+          labels: [ObjectNames.slice: slice.name], ["spec": spec])
+      }
     }
   }
 
-  public static func name(of slice: String) -> String { "starling-\(slice)" }
+  /// The ClusterIPs of the derived Services, and of the Services without Pods that have an import's ordinary name.
+  func clusterIPs(of slice: SliceView) -> Set<IPAddress> {
+    let derived = addresses[slice.name] ?? [:]
+    let named = derived.keys.compactMap {
+      objects.get(K8s.Service.self, ObjectKey(namespace: $0.namespace, name: $0.name))
+    }
+    return Set(derived.values.joined()).union(
+      named.filter { !$0.hasSelector }.flatMap(\.clusterIPs))
+  }
 
-  private static func spec(
-    _ slice: SliceView, _ members: Set<String>, _ addresses: [ServiceName: [IPAddress]],
-    _ home: String?
-  ) -> JSON {
+  private func spec(_ slice: SliceView, _ members: Set<String>) -> JSON {
     let names = members.union(slice.isolation.allowedNamespaces).sorted()
-    // The server puts this label on every namespace.
     let neighbours: JSON = [
       "namespaceSelector": [
         "matchExpressions": [
           [
-            "key": "kubernetes.io/metadata.name", "operator": "In",
+            "key": .string(Self.nameLabel), "operator": "In",
             "values": .array(names.map { .string($0) }),
           ]
         ]
       ]
     ]
-    let range = slice.network?.ranges.map { block("\($0)") } ?? []
-    let services = Set(addresses.values.joined()).sorted().prefix(addressLimit)
-      .map { block("\($0)/\($0.family.bits)") }
-    let ports = slice.isolation.ports.map { port -> JSON in
-      ["port": .integer(Int64(port.port)), "protocol": .string(port.transport.rawValue)]
-    }
-    func rule(_ peers: String, _ list: [JSON]) -> JSON {
-      .object([peers: .array(list), "ports": ports.isEmpty ? nil : .array(ports)])
-    }
-    let gateways = home.map { [gatewayPods(in: $0)] } ?? []
+    let ranges = IsolationRanges(slice, in: view, cluster: cluster).ranges.map(Self.block)
+    let services = IPPrefix.covering(clusterIPs(of: slice), limit: Self.addressLimit).map(
+      Self.block)
+    let gateways = gateways.map { [Self.pods(GatewayWorkloads.commonLabels, in: $0)] } ?? []
+    let ports = slice.isolation.ports
+    var egress = [Self.rule("to", [neighbours] + ranges + services, ports)] + dns
+    egress += gateways.map { ["to": [$0], "ports": Self.importPorts] }
+    let fronts = IsolationPorts(slice, cluster: cluster)?.fronts ?? []
+    let translated = slice.network?.overlay == SliceOverlay.none ? services : ranges + services
+    if !fronts.isEmpty, !translated.isEmpty { egress.append(Self.rule("to", translated, fronts)) }
     return [
       "podSelector": .empty, "policyTypes": ["Ingress", "Egress"],
-      "ingress": [rule("from", [neighbours] + range + gateways)],
-      "egress": .array(
-        [rule("to", [neighbours] + range + services), dns]
-          + gateways.map { ["to": [$0], "ports": importPorts] }),
+      "ingress": [Self.rule("from", [neighbours] + ranges + gateways, ports)],
+      "egress": .array(egress),
     ]
   }
 
-  private static func gatewayPods(in namespace: String) -> JSON {
-    [
-      "namespaceSelector": ["matchLabels": ["kubernetes.io/metadata.name": .string(namespace)]],
-      "podSelector": ["matchLabels": .texts(GatewayWorkloads.commonLabels)],
-    ]
+  /// Port 53 is open at any address, because the resolver may run on the node. Most CNIs see the port of the DNS Pods,
+  /// which can be another. OpenShift's is given by its number (nmstate/kubernetes-nmstate#1570).
+  private var dns: [JSON] {
+    func both(_ port: JSON) -> JSON {
+      [["port": port, "protocol": "UDP"], ["port": port, "protocol": "TCP"]]
+    }
+    var rules: [JSON] = [["ports": both(53)]]
+    for service in objects.list(K8s.Service.self)
+    where Self.dnsNamespaces.contains(service.namespace) {
+      let ports = (service.object.spec["ports"]?.array ?? []).compactMap { port -> JSON? in
+        guard port["port"] == 53, let target = port["targetPort"], target != 53 else { return nil }
+        return ["port": target, "protocol": port["protocol"] ?? "TCP"]
+      }
+      guard !ports.isEmpty else { continue }
+      rules.append([
+        "to": [Self.pods(nil, in: service.namespace)],
+        "ports": service.namespace == Self.openShiftDNS ? both(5353) : .array(ports),
+      ])
+    }
+    return rules
+  }
+
+  /// The server puts this label on every namespace.
+  private static let nameLabel = "kubernetes.io/metadata.name"
+
+  private static func rule(_ direction: String, _ peers: [JSON], _ ports: [PolicyPort]) -> JSON {
+    let list = ports.map { port -> JSON in
+      ["port": .integer(Int64(port.port)), "protocol": .string(port.transport.rawValue)]
+    }
+    return .object([direction: .array(peers), "ports": list.isEmpty ? nil : .array(list)])
+  }
+
+  private static func pods(_ labels: [String: String]?, in namespace: String) -> JSON {
+    .object([
+      "namespaceSelector": ["matchLabels": .texts([nameLabel: namespace])],
+      "podSelector": labels.map { ["matchLabels": .texts($0)] },
+    ])
   }
 
   private static let importPorts = JSON.array(
@@ -83,26 +129,7 @@ public enum NetworkPolicyPlanner {
       ]
     })
 
-  private static func block(_ prefix: String) -> JSON { ["ipBlock": ["cidr": .string(prefix)]] }
-
-  /// The rule that allows DNS to any address, because the resolver may run on the node.
-  private static let dns: JSON = [
-    "ports": [
-      ["port": 53, "protocol": "UDP"], ["port": 53, "protocol": "TCP"],
-    ]
-  ]
-
-  /// Returns the policies of other owners that allow all traffic into or out of a namespace of an isolated slice,
-  /// ascending. Policies add up, so these undo the isolation.
-  public static func widening(
-    _ objects: ClusterObjects, _ view: ClustersetView, namespaces: [String: String]
-  ) -> [KubernetesObject] {
-    objects.all(.networkPolicies).filter { policy in
-      guard !ObjectDiffer.isOurs(policy), let slice = namespaces[policy.namespace],
-        view.slices[slice]?.isolation.enabled == true
-      else { return false }
-      // A rule that opens only some ports to all, such as those of DNS, widens nothing.
-      return K8s.NetworkPolicy(policy).rules.contains { $0.matchesAllPorts && $0.matchesAllPeers }
-    }
+  private static func block(_ prefix: IPPrefix) -> JSON {
+    ["ipBlock": ["cidr": .string(prefix.description)]]
   }
 }

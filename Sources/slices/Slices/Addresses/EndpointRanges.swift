@@ -9,7 +9,7 @@ public struct EndpointRanges: Hashable, Sendable {
   static let shortestPrefix: [IPAddress.Family: Int] = [.v4: 8, .v6: 20]
   /// Addresses that mean something else in each cluster: this host, its links, groups, IPv4 addresses in IPv6 (RFC 4291
   /// section 2.5.5, RFC 2765, RFC 6052, RFC 8215), and EC2's metadata service (`METADATA_BASE_URL_IPv6` in botocore).
-  static let local: [IPPrefix] = [
+  package static let local: [IPPrefix] = [
     "0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3", "::/96", "::ffff:0:0/96",
     "::ffff:0:0:0/96", "64:ff9b::/96", "64:ff9b:1::/48", "fe80::/10", "ff00::/8",
     "fd00:ec2::254/128",
