@@ -12,7 +12,7 @@ from lab.kubernetes_api import API, Kubeconfig, kubeconfigs
 from lab.stored_site import CLUSTER, HOME
 
 # A peer writes these from what it finds in its cluster. The copy of the state has no register of a slice's own scope.
-OF_THE_CLUSTER = {"info", "namespaces", "gateway", "export", "replicas"}
+OF_THE_CLUSTER = {"info", "namespaces", "gateway", "export", "replicas", "declares"}
 
 
 def recordings(*parts):

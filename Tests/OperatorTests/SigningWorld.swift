@@ -15,6 +15,10 @@ struct SigningWorld {
     var definition = "crd-1"
     var isConfirmed = true
     var reasons: Set<String> = []
+    /// Whether its leader runs.
+    var isUp = true
+    /// The key of its peer, and that key's grant.
+    fileprivate var peer: (key: PublicKey, grant: Digest)?
   }
 
   static let root = PublicKey(words: (1, 0, 0, 0))
@@ -27,6 +31,8 @@ struct SigningWorld {
   var now = Now(instant: .zero, wallMilliseconds: 1_790_000_000_000)
   /// The clusters in which no change comes into force.
   var lagging: [String] = []
+  /// Whether the clusters' questions to each other get no answer, although membership has noticed nothing.
+  var isCut = false
   /// The changes that the clusters have signed.
   private(set) var signed: [SliceChange] = []
   private var count: UInt64 = 0
@@ -39,6 +45,12 @@ struct SigningWorld {
     state = ReplicatedState(
       genesis: genesis, crypto: Crypto(sha256: { _ in .zero }, verify: { _, _, _ in true }))
     write(["a", "b"].map { RegisterWrite(path: "cluster/\($0)", value: ClusterAdmission().value) })
+    for (number, cluster) in ["a", "b"].enumerated() {
+      let key = PublicKey(words: (UInt64(number) + 4, 0, 0, 0))
+      self[cluster].peer = (key, push(grant: Grant(subject: key, capabilities: [.own(cluster)])))
+      publish(ClusterSigner.path(of: cluster), ClusterSigner.value(self[cluster].key), in: cluster)
+      run(.current, in: cluster)
+    }
   }
 
   subscript(cluster: String) -> Site {
@@ -77,6 +89,18 @@ struct SigningWorld {
   mutating func write(_ writes: [RegisterWrite]) {
     wait(.seconds(1))
     push(writes.compactMap { state.write($0.path, $0.value, author: Self.root) })
+  }
+
+  /// Does what `starling apply` does with the slice's present manifest, and returns whether that wrote anything.
+  mutating func applyUnchanged() throws -> Bool {
+    let source = StateRegisters(state: state)
+    var table = RegisterTable()
+    for path in state.paths() { table[path] = source.register(path, in: .clusterset) }
+    let manifest = try SliceManifest(named: "blue", in: table)
+    var plans = [try SlicePlan(applying: try #require(manifest), to: table)]
+    SlicePlan.declare(&plans, in: table)
+    if !plans[0].isEmpty { write(plans[0].writes) }
+    return !plans[0].isEmpty
   }
 
   mutating func leave(_ cluster: String) {
@@ -128,6 +152,10 @@ struct SigningWorld {
     found(type, name, cluster).map { "\($0["status"]?.string ?? "") \($0["reason"]?.string ?? "")" }
   }
 
+  func onDelete(in cluster: String = "a") -> String? {
+    self[cluster].objects["blue"]?.status["onDelete"]?.string
+  }
+
   func message(_ name: String = "blue") -> String {
     found("Ready", name, "a")?["message"]?.string ?? ""
   }
@@ -138,6 +166,29 @@ struct SigningWorld {
 
   // MARK: The leaders
 
+  private mutating func publish(_ path: String, _ value: Value?, in cluster: String) {
+    guard let peer = self[cluster].peer, let write = state.write(path, value, author: peer.key)
+    else { return }
+    push([write], by: peer.key, under: peer.grant)
+  }
+
+  /// Publishes the record of a release with these abilities.
+  mutating func run(_ abilities: AbilitySet, in cluster: String) {
+    let peer = ClusterInfo.Peer(
+      key: self[cluster].peer?.key ?? Self.root, addresses: [], abilities: abilities)
+    let info = ClusterInfo(
+      certificateAuthority: [1], peers: [peer], version: "0.3.0", ranges: ClusterRanges())
+    publish("cluster/\(cluster)/info", info.value, in: cluster)
+  }
+
+  /// Deletes the slice without regard for others: as the admin, or with the key of `b` under its grant.
+  mutating func deleteSlice(under grant: Digest? = nil) throws {
+    wait(.seconds(1))
+    let key = grant == nil ? Self.root : self["b"].key
+    let plan = try SlicePlan(deleting: "blue", from: StateRegisters(state: state), force: true)
+    push(plan.writes.compactMap { state.write($0.path, nil, author: key) }, by: key, under: grant)
+  }
+
   mutating func restart() { self["a"].core = SliceSigning(cluster: "a") }
 
   mutating func decide(_ cluster: String = "a") -> SliceSigning.Decision {
@@ -145,14 +196,17 @@ struct SigningWorld {
     let names = Set(site.objects.keys).union(site.ledger.owned.keys)
     let facts = SliceSigning.Facts(
       objects: site.objects.values.compactMap { SliceObject($0) }.sorted { $0.name < $1.name },
-      state: SignedSlices(state, slices: names, key: site.key), isConfirmed: site.isConfirmed,
-      key: site.key, ledger: site.ledger, definition: site.definition)
+      state: SignedSlices(state, slices: names, cluster: cluster, key: site.key),
+      isConfirmed: site.isConfirmed,
+      key: site.key, ledger: site.ledger, definition: site.definition, heard: ["a", "b"],
+      isSynced: true)
     return self[cluster].core.decide(facts, now: now)
   }
 
   mutating func carryOut(_ decision: SliceSigning.Decision, in cluster: String = "a") {
     var site = self[cluster]
-    site.ledger = decision.ledger
+    site.ledger = SigningLedger(decision.ledger.json)
+    for write in decision.declarations { publish(write.path, write.value, in: cluster) }
     site.reasons.formUnion(decision.statements.map(\.reason))
     for (name, outcome) in decision.outcomes {
       guard let object = site.objects[name] else { continue }
@@ -160,6 +214,9 @@ struct SigningWorld {
         of: object, mirror: nil, member: nil, now: now.wall)
     }
     for id in decision.followed { site.core.confirm(id, missing: lagging) }
+    for other in ["a", "b"] where !decision.followed.isEmpty && !isCut {
+      site.core.answered(by: other)
+    }
     if let change = decision.change {
       let id = push(change.writes, by: site.key, under: change.grant, time: change.time)
       _ = site.core.signed(change, as: id, now: now.instant)
@@ -168,11 +225,11 @@ struct SigningWorld {
     self[cluster] = site
   }
 
-  /// Runs both leaders for ten seconds.
-  mutating func settle() {
-    for _ in 0..<10 {
+  /// Runs both leaders once a second.
+  mutating func settle(seconds: Int = 10) {
+    for _ in 0..<seconds {
       wait(.seconds(1))
-      for cluster in ["a", "b"] { carryOut(decide(cluster), in: cluster) }
+      for cluster in ["a", "b"] where self[cluster].isUp { carryOut(decide(cluster), in: cluster) }
     }
   }
 

@@ -153,6 +153,7 @@ import Testing
     #expect(world["a"].objects["blue"]?.status["onDelete"] == "Delete")
     world["a"].objects["blue"] = nil
     world.restart()
+    world.carryOut(world.decide())
     #expect(world.decide().change == nil)
     world.wait(SliceSigning.deletionDelay)
     #expect(world.decide().critical == ["blue"])

@@ -55,12 +55,15 @@ def record_waiting(site: Site, peer: Peer, target: pathlib.Path) -> None:
 
 
 def record_signing(site: Site, peer: Peer, target: pathlib.Path) -> None:
-    """The only peer has one slice of its admin, and one that it signed for an object."""
+    """The only peer has one slice of its admin, and two that it signed for objects. The admin declares one too."""
     peer.start()
     peer.wait_joined(stored.DEADLINE)
     peer.cli("apply", "-f", "-", "--yes", stdin=TEAL)
     stored.wait_for(peer, f"cluster/{CLUSTER}/signer", f"cluster/{CLUSTER}/namespaces")
     peer.cli("grant", "--cluster", CLUSTER, "--capability", "slice:signed-*")
+    site.sign(peer, "signed-0", "10.20.0.0/16")
+    stored.wait_for(peer, f"cluster/{CLUSTER}/declares/signed-0")
+    peer.cli("apply", "-f", "-", stdin=peer.cli("get", "slice", "signed-0", "-o", "yaml"))
     site.sign(peer, "signed-1", "10.21.0.0/16")
     expected = stored.description(peer)
     last = peer.api(f"/v1/changesets/{expected['registers']['slice/signed-1'][0]['changeset']}")

@@ -55,8 +55,10 @@ extension Peer {
     publish(byScope, under: grant, now: now, effects: &effects)
     // A fulfilled wish is dropped. Otherwise any later write would restore it over the newer value of another peer of
     // this cluster.
+    let declarations = SliceDeclaration.prefix(of: configuration.cluster)
     wanted = wanted.filter { name, value in
-      name.scope == .clusterset || !knowsOwnWrites(name.scope)
+      (name.scope == .clusterset && !name.path.hasPrefix(declarations))
+        || !knowsOwnWrites(name.scope)
         || state.value(name.path, scope: name.scope) != value
     }
   }

@@ -47,6 +47,13 @@ public struct ChangePlan: Hashable, Sendable {
     }
   }
 
+  /// Returns the plan of `starling apply`, which also declares the slices that it leaves as they are.
+  public func declaring(in snapshot: RegisterSnapshot) -> ChangePlan {
+    var out = self
+    SlicePlan.declare(&out.slices, in: snapshot.table)
+    return out
+  }
+
   public var isEmpty: Bool { slices.allSatisfy(\.isEmpty) }
   public var writes: [RegisterWrite] { slices.flatMap(\.writes) }
   public var changes: [PlanChange] { slices.flatMap(\.changes) }
@@ -62,7 +69,8 @@ public struct ChangePlan: Hashable, Sendable {
     }
     return existing.flatMap(\.changes).contains { change in
       let section = change.path.split(separator: "/").dropFirst(2).first
-      if ["isolation", "exports", "access", "traffic", "spread"].contains(section) { return true }
+      if section == "traffic" { return change.fields.contains { $0.field != "followReplicas" } }
+      if ["isolation", "exports", "access", "spread"].contains(section) { return true }
       return change.kind != .created
         && change.fields.contains { field in
           ["cidr", "ipv6Cidr", "maxClusters", "overlay", "topology", "block"].contains(

@@ -11,13 +11,25 @@ public struct SignedSlices: Sendable {
   let grants: [GrantState]
   /// The greatest time of a changeset that the peer has seen.
   let latest: HybridTime
+  let signers: [SigningCluster]
+  /// The clusters that have had a peer.
+  private(set) var joined: Set<String> = []
+  /// For each QoS profile, a slice that another key has made use it.
+  private(set) var foreignUsers: [String: String] = [:]
+  /// The declarations that this cluster has published, keyed by slice.
+  private(set) var declared: [String: Value] = [:]
 
   /// Copies the registers and grants that concern some slices.
   ///
   /// - Parameter key: the cluster's signing key, if it has one.
-  public init(_ state: ReplicatedState, slices: Set<String>, key: PublicKey?) {
+  public init(_ state: ReplicatedState, slices: Set<String>, cluster: String, key: PublicKey?) {
     latest = state.latestTime
     grants = slices.isEmpty ? [] : key.map(state.grants(of:)) ?? []
+    signers = slices.isEmpty ? [] : SigningCluster.all(in: state)
+    let prefix = SliceDeclaration.prefix(of: cluster)
+    for path in state.paths(prefix: prefix) {
+      declared[String(path.dropFirst(prefix.count))] = state.value(path)
+    }
     guard !slices.isEmpty else { return }
     var all = state.registers(prefix: "cluster/") + state.registers(prefix: "slice/")
     for name in slices {
@@ -26,6 +38,12 @@ public struct SignedSlices: Sendable {
     for register in all {
       table[register.path, register.scope] = register.value.map {
         Register(value: $0, time: register.effective.time, changeset: register.effective.changeset)
+      }
+      switch SlicePath(register.path) {
+      case .clusterInfo(let name) where state.isAdmitted(name): joined.insert(name)
+      case .section(let name, .qos) where register.effective.author != key:
+        if let profile = register.value?["profile"]?.string { foreignUsers[profile] = name }
+      default: break
       }
       let parts = register.path.split(separator: "/", maxSplits: 2).map { String($0) }
       if register.scope == .clusterset, parts.count > 1, parts[0] == "slice",

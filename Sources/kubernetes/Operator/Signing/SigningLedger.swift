@@ -10,8 +10,10 @@ public struct SigningLedger: Hashable, Sendable {
   public var sequence: UInt64 = 0
   /// The UID of the CRD under which the objects of `owned` existed.
   public var definition = ""
-  /// The slices that are deleted with their objects, each with its newest change while the object existed.
+  /// The slices that may be deleted with their objects, each with the newest change that its object stands for.
   public var owned: [String: HybridTime] = [:]
+  /// False if an earlier release stored `owned`, whose times then include changes that others made against the object.
+  var isExact = true
 
   public init() {}
 
@@ -23,12 +25,14 @@ public struct SigningLedger: Hashable, Sendable {
     owned = (json["owned"]?.texts ?? [:]).compactMapValues {
       UInt64($0).map { HybridTime(rawValue: $0) }
     }
+    isExact = owned.isEmpty || json["exact"] == true
   }
 
   public var json: JSON {
-    [
+    .object([
       "sequence": .integer(Int64(clamping: sequence)), "definition": .string(definition),
       "owned": .texts(owned.mapValues { "\($0.rawValue)" }),
-    ]
+      "exact": isExact && !owned.isEmpty ? .bool(true) : nil,
+    ])
   }
 }

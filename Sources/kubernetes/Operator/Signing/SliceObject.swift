@@ -25,6 +25,11 @@ public struct SliceObject: Sendable {
     object.annotations[Self.deletionAnnotation, default: "Delete"] != "Delete"
   }
 
+  /// Whether its status says that it waits for a person.
+  var isStalled: Bool {
+    object.status["conditions"]?.array?.contains { $0["type"] == "Stalled" } == true
+  }
+
   /// Reads the spec as `starling apply` does.
   func manifest() throws(ManifestError) -> SliceManifest {
     if let value = object.annotations[Self.deletionAnnotation], !["Delete", "Keep"].contains(value)
@@ -60,8 +65,9 @@ struct AppliedSpec: Hashable, Sendable {
   var uid: String
   var generation: Int64
   var reapply: String
-  /// The slice's newest changeset at that moment, and its time.
+  /// The slice's newest changeset at that moment.
   var changeset: Digest
+  /// The time of the newest change that this version stands for. An admin's later write does not move it.
   var time: HybridTime
   var isInForce = false
 

@@ -1,14 +1,15 @@
 public import Base
 public import Kubernetes
 internal import Replication
-internal import Slices
+public import Slices
 
 /// Decides what a cluster's leader signs for the Slice objects in its API server.
 ///
 /// The later change wins. A spec is signed once, and a change that an admin or another cluster makes afterwards stays and
 /// shows as drift. So two writers never fight, and a restored etcd takes nothing back.
 ///
-/// Objects get no finalizer, which would block an uninstall. The ledger names the slices whose objects existed.
+/// Objects get no finalizer, which would block an uninstall. The ledger names the slices whose objects existed. A slice
+/// goes with the last object that declares it, unless `SliceOwnership` knows of someone else who relies on it.
 public struct SliceSigning: Sendable {
   /// The Secret with the key and the ledger, in the peers' namespace.
   public static let secret = "starling-signer"
@@ -30,10 +31,14 @@ public struct SliceSigning: Sendable {
     public var ledger: SigningLedger
     /// The UID of the CRD; empty if the CRD is gone or is being deleted.
     public var definition: String
+    /// The clusters of which membership hears a peer.
+    public var heard: Set<String>
+    /// False while the peer fetches changes that it lacks.
+    public var isSynced: Bool
 
     public init(
       objects: [SliceObject], state: SignedSlices, isConfirmed: Bool, key: PublicKey?,
-      ledger: SigningLedger, definition: String
+      ledger: SigningLedger, definition: String, heard: Set<String>, isSynced: Bool
     ) {
       self.objects = objects
       self.state = state
@@ -41,6 +46,8 @@ public struct SliceSigning: Sendable {
       self.key = key
       self.ledger = ledger
       self.definition = definition
+      self.heard = heard
+      self.isSynced = isSynced
     }
   }
 
@@ -50,10 +57,12 @@ public struct SliceSigning: Sendable {
     /// The ledger to store. `change` may be submitted only after that has succeeded.
     public var ledger: SigningLedger
     public var change: SliceChange?
+    /// The changes of this cluster's `SliceDeclaration`s, which the peer publishes with its own key.
+    public var declarations: [RegisterWrite] = []
     /// The objects on which `ledger` and `change` depend. A watch can lag, so read these and the CRD from the API server,
     /// and decide again, before acting.
     public var critical: Set<String> = []
-    /// The changesets for which `confirm` is awaited.
+    /// The changesets for which `confirm` and `answered` are awaited.
     public var followed: Set<Digest> = []
     /// The statements for Events.
     public var statements: Set<EventRecorder.Statement> = []
@@ -67,7 +76,7 @@ public struct SliceSigning: Sendable {
   private let cluster: String
   /// Newer than the objects' status until the watch has caught up; keyed by slice.
   private var applied: [String: AppliedSpec] = [:]
-  private var missingSince: [String: Instant] = [:]
+  private var deletions: [String: PendingDeletion] = [:]
   private var failures: [String: (message: String, until: Instant)] = [:]
   /// The clusters in which a changeset is not in force yet.
   private var awaited: [Digest: [String]] = [:]
@@ -80,7 +89,7 @@ public struct SliceSigning: Sendable {
     var decision = Decision(ledger: facts.ledger)
     let present = Set(facts.objects.map(\.name))
     applied = applied.filter { present.contains($0.key) }
-    missingSince = missingSince.filter {
+    deletions = deletions.filter {
       !present.contains($0.key) && facts.ledger.owned[$0.key] != nil
     }
     failures = failures.filter { now.instant < $0.value.until + Self.retryDelay }
@@ -90,6 +99,10 @@ public struct SliceSigning: Sendable {
     // `CRDFinalizer.deleteInstances`). Their absence then says nothing of their slices.
     if facts.definition != facts.ledger.definition { decision.ledger.owned = [:] }
     decision.ledger.definition = facts.definition
+    for (name, seen) in decision.ledger.owned where !facts.ledger.isExact {
+      decision.ledger.owned[name] = min(seen, ownership(of: name, facts).lastSigned ?? .zero)
+    }
+    decision.ledger.isExact = true
     for name in decision.ledger.owned.keys.sorted() where !present.contains(name) {
       decideDeletion(of: name, facts, now: now, &decision)
     }
@@ -103,11 +116,9 @@ public struct SliceSigning: Sendable {
         && (outcome.applied != nil || decision.ledger.owned[object.name] != nil
           || decision.change?.slice == object.name)
       let signed = decision.change?.slice == object.name ? decision.change?.time : nil
-      let times = [
-        signed, facts.state.newest(of: object.name)?.time, decision.ledger.owned[object.name],
-      ]
+      let times = [signed, outcome.applied?.time, decision.ledger.owned[object.name]]
       decision.ledger.owned[object.name] = isOwner ? times.compactMap { $0 }.max() : nil
-      outcome.deletesSlice = decision.ledger.owned[object.name] != nil
+      outcome.deletesSlice = deletes(object.name, decision.ledger, facts)
       decision.outcomes[object.name] = outcome
       if let obstacle = outcome.obstacle, obstacle.isFinal || obstacle.reason == .signingFailed {
         decision.statements.insert(
@@ -116,6 +127,7 @@ public struct SliceSigning: Sendable {
             note: obstacle.message))
       }
     }
+    decision.declarations = declarations(facts, decision)
     awaited = awaited.filter { decision.followed.contains($0.key) }
     decision.critical = Set(decision.ledger.owned.keys).union(facts.ledger.owned.keys).filter {
       decision.ledger.owned[$0] != facts.ledger.owned[$0]
@@ -151,6 +163,32 @@ public struct SliceSigning: Sendable {
     awaited[changeset] = missing
   }
 
+  /// Records that a cluster has just answered a question about a followed changeset.
+  public mutating func answered(by cluster: String) {
+    for name in deletions.keys { deletions[name]?.answering.insert(cluster) }
+  }
+
+  private func ownership(of slice: String, _ facts: Facts) -> SliceOwnership {
+    SliceOwnership(slice: slice, cluster: cluster, facts: facts)
+  }
+
+  private func deletes(_ slice: String, _ ledger: SigningLedger, _ facts: Facts) -> Bool {
+    ledger.owned[slice].map { ownership(of: slice, facts).reasonToKeep(owned: $0) == nil } ?? false
+  }
+
+  private func declarations(_ facts: Facts, _ decision: Decision) -> [RegisterWrite] {
+    let (published, own) = (facts.state.declared, facts.state.signers.first { $0.name == cluster })
+    var wanted: [String: Value] = [:]
+    for name in facts.objects.map(\.name) where own?.maySign(name) == true {
+      // An object that returns with a restored etcd must not declare a slice that is gone.
+      guard published[name] != nil || facts.state.table.value(SlicePath.slice(name).text) != nil
+      else { continue }
+      wanted[name] = SliceDeclaration(owned: decision.ledger.owned[name]).value
+    }
+    return Set(wanted.keys).union(published.keys).sorted().filter { wanted[$0] != published[$0] }
+      .map { RegisterWrite(path: SliceDeclaration.prefix(of: cluster) + $0, value: wanted[$0]) }
+  }
+
   private func unconfirmed(_ facts: Facts) -> Decision {
     var decision = Decision(ledger: facts.ledger)
     decision.recheck(after: .seconds(1))
@@ -161,7 +199,7 @@ public struct SliceSigning: Sendable {
         "The peer signs nothing until another cluster has confirmed its state. See `starling members`."
       )
       outcome.refusal = outcome.obstacle
-      outcome.deletesSlice = facts.ledger.owned[object.name] != nil
+      outcome.deletesSlice = deletes(object.name, facts.ledger, facts)
       decision.outcomes[object.name] = outcome
     }
     return decision
@@ -207,8 +245,10 @@ public struct SliceSigning: Sendable {
     // Only a spec that the slice has matched can drift.
     let settled = outcome.applied.flatMap { $0.describes(object) ? $0.time : nil }
     let registers = facts.state.registers(of: object.name)
+    let ownership = ownership(of: object.name, facts)
+    let isRestoring = ownership.isDeletedOverDeclaration && !object.isStalled
     let later = registers.filter { register in
-      settled.map { register.effective.time > $0 } ?? false
+      !isRestoring && settled.map { register.effective.time > $0 } ?? false
     }
     let plan: SlicePlan
     do throws(ManifestError) {
@@ -216,18 +256,20 @@ public struct SliceSigning: Sendable {
       plan = try planner.plan(applying: manifest)
     } catch {
       outcome.refusal = outcome.refusal ?? SliceObstacle(.changeRefused, error)
-      outcome.obstacle = later.isEmpty ? outcome.refusal : Self.drift(later, of: object)
+      outcome.obstacle =
+        later.isEmpty || ownership.deletion != nil ? outcome.refusal : Self.drift(later, of: object)
       return outcome
     }
 
     if plan.isEmpty, let newest = facts.state.newest(of: object.name) {
-      follow(object, newest, &outcome, &decision)
+      let isAdmins = settled.map(ownership.isWrittenByAdmin) ?? false
+      follow(object, newest, standsForIt: !isAdmins, &outcome, &decision)
       // Two clusters have signed one manifest at the same time. Only the winner's author settles that, so it ends.
       let twins = registers.filter { register in
         register.isConflict && register.effective.author == facts.key
           && register.siblings.allSatisfy { $0.value == register.value }
       }
-      if !twins.isEmpty, case .success(let grant) = grant {
+      if !twins.isEmpty, !isAdmins, case .success(let grant) = grant {
         _ = propose(
           twins.map { RegisterWrite(path: $0.path, value: $0.value) }, to: object.name, for: object,
           "settles equal concurrent changes", under: grant, facts, now: now, &decision)
@@ -237,7 +279,9 @@ public struct SliceSigning: Sendable {
     // Without later writes the signed change was lost or voided, or an older one has arrived late.
     let drifted = later.filter { register in plan.writes.contains { $0.path == register.path } }
     if !drifted.isEmpty {
-      outcome.obstacle = Self.drift(drifted, of: object)
+      outcome.obstacle =
+        ownership.deletion.map { Self.loss($0, of: object, refusal: outcome.refusal) }
+        ?? Self.drift(drifted, of: object)
     } else if case .success(let grant) = grant {
       outcome.obstacle = propose(
         plan.writes, to: object.name, for: object, plan.summary, under: grant, facts, now: now,
@@ -250,11 +294,12 @@ public struct SliceSigning: Sendable {
 
   /// Follows the slice's newest changeset, by any author, until it is in force.
   private mutating func follow(
-    _ object: SliceObject, _ newest: RegisterValue, _ outcome: inout SliceOutcome,
+    _ object: SliceObject, _ newest: RegisterValue, standsForIt: Bool,
+    _ outcome: inout SliceOutcome,
     _ decision: inout Decision
   ) {
     var current = AppliedSpec(object, changeset: newest.changeset, time: newest.time)
-    current.time = max(newest.time, outcome.applied?.time ?? .zero)
+    current.time = max(standsForIt ? newest.time : .zero, outcome.applied?.time ?? .zero)
     current.isInForce =
       awaited[newest.changeset] == []
       || (outcome.applied?.isInForce == true && outcome.applied?.changeset == newest.changeset)
@@ -277,8 +322,24 @@ public struct SliceSigning: Sendable {
     return SliceObstacle(
       .drifted,
       "A later change is in force: \(changes.joined(separator: "; ")). Copy it into the manifest "
-        + "(`starling get slice \(object.name) -o yaml`), or sign the spec again: `kubectl annotate "
-        + "--overwrite slice \(object.name) \(SliceObject.reapplyAnnotation)=$(date +%s)`.")
+        + "(`starling get slice \(object.name) -o yaml`), or sign the spec again: \(reapplication(of: object))"
+    )
+  }
+
+  private static func loss(_ write: RegisterValue, of object: SliceObject, refusal: SliceObstacle?)
+    -> SliceObstacle
+  {
+    SliceObstacle(
+      .drifted,
+      "slice/\(object.name) was deleted by key \(write.author.short) at "
+        + "\(CivilDate.rfc3339(write.time.milliseconds)), and an unchanged object does not bring it back. "
+        + "Delete the object too, or create the slice again: "
+        + (refusal == nil
+          ? reapplication(of: object) : "`starling apply -f FILE` with this manifest."))
+  }
+
+  private static func reapplication(of object: SliceObject) -> String {
+    "`kubectl annotate --overwrite slice \(object.name) \(SliceObject.reapplyAnnotation)=$(date +%s)`."
   }
 
   // MARK: Objects that are gone
@@ -286,27 +347,38 @@ public struct SliceSigning: Sendable {
   private mutating func decideDeletion(
     of name: String, _ facts: Facts, now: Now, _ decision: inout Decision
   ) {
-    let due = missingSince[name, default: now.instant] + Self.deletionDelay
-    if missingSince[name] == nil { missingSince[name] = now.instant }
-    guard now.instant >= due else { return decision.recheck(after: due - now.instant) }
     guard let plan = try? SlicePlan(deleting: name, from: facts.state.table, force: true),
-      let newest = facts.state.newest(of: name), let seen = decision.ledger.owned[name]
+      let newest = facts.state.newest(of: name), let owned = decision.ledger.owned[name]
     else { return decision.ledger.owned[name] = nil }
-    let cause: String
-    switch grant(for: name, facts, now) {
-    case .success(let grant) where newest.time <= seen:
+    let ownership = ownership(of: name, facts)
+    var pending = deletions[name] ?? PendingDeletion(since: now.instant)
+    let silent = ownership.silent(answering: pending.answering.intersection(facts.heard))
+    let isDue = pending.advance(isAnswered: silent.isEmpty, now: now.instant)
+    deletions[name] = pending
+    decision.followed.insert(newest.changeset)
+    decision.recheck(after: silent.isEmpty ? .seconds(1) : Self.deletionDelay)
+    // Clusters that drop their objects together withdraw their declarations within this delay.
+    guard now.instant >= pending.since + Self.deletionDelay else { return }
+    func say(_ reason: String, _ fate: String) {
+      decision.statements.insert(
+        .init(
+          Self.reference(to: name), .slices, isWarning: true, reason: reason,
+          note: "The object was deleted, but the slice stays\(fate). "
+            + "To delete it, run `starling delete slice \(name) --force`."))
+    }
+    let cause = ownership.reasonToKeep(owned: owned)
+    guard cause == nil, case .success(let grant) = grant(for: name, facts, now) else {
+      decision.ledger.owned[name] = nil
+      return say("SliceKept", ", because \(cause ?? "this cluster may no longer sign it")")
+    }
+    if !silent.isEmpty {
+      say(
+        "DeletionWaits",
+        " until these clusters answer: \(silent.prefix(10).joined(separator: ", "))")
+    } else if isDue, facts.isSynced {
       _ = propose(
         plan.writes, to: name, for: nil, "deleted", under: grant, facts, now: now, &decision)
-      return
-    case .success: cause = "it was changed after the peer last saw the object"
-    case .failure: cause = "this cluster may no longer sign it"
     }
-    decision.ledger.owned[name] = nil
-    decision.statements.insert(
-      .init(
-        Self.reference(to: name), .slices, isWarning: true, reason: "SliceKept",
-        note: "The object was deleted, but the slice stays, because \(cause). "
-          + "To delete it, run `starling delete slice \(name) --force`."))
   }
 
   private static func reference(to slice: String) -> KubernetesObject {

@@ -132,6 +132,11 @@ actor SliceSigner {
       }
       if decision.ledger.definition == definition { known = uids }
     }
+    if !decision.declarations.isEmpty {
+      engine.publish(
+        decision.declarations.map { LocalRegister(scope: $0.scope, path: $0.path, value: $0.value) }
+      )
+    }
     record(
       events.record(
         decision.statements, of: "slices", instance: engine.nodeID.short, now: SystemClock.now))
@@ -151,8 +156,11 @@ actor SliceSigner {
     let names = Set(objects.map(\.name)).union(ledger.owned.keys)
     let facts = try await engine.read { peer in
       SliceSigning.Facts(
-        objects: objects, state: SignedSlices(peer.state, slices: names, key: key),
-        isConfirmed: peer.isConfirmed, key: key, ledger: ledger, definition: definition)
+        objects: objects,
+        state: SignedSlices(
+          peer.state, slices: names, cluster: peer.configuration.cluster, key: key),
+        isConfirmed: peer.isConfirmed, key: key, ledger: ledger, definition: definition,
+        heard: peer.heardClusters(now: SystemClock.instant), isSynced: peer.isSynced(.clusterset))
     }
     return core.decide(facts, now: SystemClock.now)
   }
@@ -233,7 +241,8 @@ actor SliceSigner {
       group.addTask {
         var arrival = Arrival(expected, since: SystemClock.instant)
         for await confirmation in confirmations where arrival.take(confirmation) != nil {
-          await self.confirm(id, missing: arrival.missing(.inForce))
+          await self.confirm(
+            id, by: expected.clusterOf[confirmation.node], missing: arrival.missing(.inForce))
         }
       }
       group.addTask { try? await Task.sleep(for: Self.followTime) }
@@ -242,7 +251,8 @@ actor SliceSigner {
     }
   }
 
-  private func confirm(_ id: Digest, missing: [String]) {
+  private func confirm(_ id: Digest, by cluster: String?, missing: [String]) {
+    if let cluster { core.answered(by: cluster) }
     core.confirm(id, missing: missing)
     wake()
   }

@@ -58,7 +58,7 @@ struct Apply: AsyncParsableCommand {
     }
     try await session.change(change.request(bases: bases)) {
       snapshot throws(AdminError) in
-      try ChangePlan(applying: files, to: snapshot)
+      try ChangePlan(applying: files, to: snapshot).declaring(in: snapshot)
     }
   }
 }

@@ -13,6 +13,9 @@ public enum Ability: Int, CaseIterable, Sendable {
   case dualStack
   case ordinaryNames
   case spreads
+  /// It publishes which Slice objects it has, and deletes no slice that others declare.
+  case sliceDeclarations
+  case followReplicas
 
   public var name: String { "\(self)" }
 }

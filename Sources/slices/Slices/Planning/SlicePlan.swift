@@ -121,6 +121,7 @@ public struct SlicePlan: Hashable, Sendable {
       if let path = SlicePath(path) { builder.delete(path) }
     }
     self = builder.plan(for: name)
+    setAdminDeclaration(nil, in: source)
   }
 
   init(
