@@ -22,16 +22,18 @@ import Testing
     world.set(path, value, in: scope)
   }
 
-  private mutating func export(_ cluster: String, ready: Int, of listed: Int = 4) throws {
+  private mutating func export(
+    _ cluster: String, ready: Int, of listed: Int = 4, replicas: Int? = nil
+  ) throws {
     let block = try #require(world.controller.view.slices["blue"]?.member(cluster)?.block)
     let endpoints = try (0..<listed).map {
       ServiceEndpoint(
         address: try #require(block.address(at: UInt128(100 + $0))), ready: $0 < ready)
     }
     let path = "slice/blue/export/\(cluster)/shop/api"
-    set(
-      path, ServiceExport(cluster: cluster, service: service, ports: [ServicePort(port: 80)]).value,
-      in: .slice("blue"))
+    var export = ServiceExport(cluster: cluster, service: service, ports: [ServicePort(port: 80)])
+    export.replicas = replicas
+    set(path, export.value, in: .slice("blue"))
     set(path + "/0", ExportShard(endpoints: endpoints).value, in: .slice("blue"))
   }
 
@@ -84,6 +86,65 @@ import Testing
     }
     policy(["minReadyEndpoints": 5])
     #expect(try selected() == "abbcc")
+  }
+
+  private mutating func followReplicas() throws {
+    set("slice/blue/traffic", ["followReplicas": true])
+    try export("a", ready: 4, replicas: 4)
+    #expect(try selected() == "aaaa")
+  }
+
+  @Test mutating func scalingDownAndUpAgainStaysLocal() throws {
+    try followReplicas()
+    for (ready, listed, replicas) in [
+      (4, 4, 1), (2, 2, 1), (1, 1, 1), (1, 1, 4), (1, 4, 4), (4, 4, 4), (1, 1, 1),
+    ] {
+      try export("a", ready: ready, of: listed, replicas: replicas)
+      #expect(try Set(selected()) == ["a"])
+    }
+    try export("a", ready: 0, of: 0, replicas: 0)
+    #expect(try selected() == "bbbbcccc")
+  }
+
+  @Test(arguments: [1, 4]) mutating func wantedPodsAreMissingUntilTheCountFalls(listed: Int) throws
+  {
+    try followReplicas()
+    try export("a", ready: 1, of: listed, replicas: 4)
+    #expect(try [selected(), selected(after: 600)] == ["abc", "abc"])
+    try export("a", ready: 1, of: 2, replicas: 2)
+    #expect(try selected() == "ab")
+    try export("a", ready: 1, of: 1, replicas: 1)
+    #expect(try selected() == "a")
+  }
+
+  @Test mutating func aCountOfTheSurvivorsHidesNoLoss() throws {
+    set("slice/blue/traffic", ["followReplicas": true])
+    try export("a", ready: 1, of: 1, replicas: 1)
+    #expect(try [selected(), selected(after: 300)] == ["abc", "a"])
+  }
+
+  @Test mutating func withoutTheSettingACountIsIgnored() throws {
+    for (count, expected) in [(4, "aaaa"), (1, "abc")] {
+      try export("a", ready: count, of: count, replicas: count)
+      #expect(try selected() == expected)
+    }
+  }
+
+  @Test mutating func ownPodsCountAsThePlatformSeesThem() throws {
+    try followReplicas()
+    try export("a", ready: 0, replicas: 4)
+    for (ready, replicas, usual) in [(4, 4, nil), (1, 4, 4), (1, 1, nil)] {
+      var own = LocalService(
+        service: service, ports: [ServicePort(port: 80)],
+        endpoints: (1...ready).map { .init(address: IPAddress(v4: UInt32($0))) },
+        export: .init(slice: "blue"))
+      own.export?.traits.replicas = replicas
+      world.local.services = LocalServices(services: [own])
+      world.local.readdressed = world.local.reached[service] == own.reached ? [] : [service]
+      world.local.reached[service] = own.reached
+      world.pass(after: .seconds(1))
+      #expect(world.controller.reachability["blue"]?.capacities[service]?["a"]?.usual == usual)
+    }
   }
 
   @Test mutating func theRegionLendsFirstUnlessItIsShortItself() throws {

@@ -20,7 +20,7 @@ def starling(*words, text=None):
 
 def set_policies(*policies):
     manifest = json.loads(starling("get", "slice", "default", "-o", "json"))
-    manifest["spec"]["traffic"] = {"policies": policies}
+    manifest["spec"].setdefault("traffic", {})["policies"] = policies
     starling("apply", "-f", "-", "--yes", "--wait", text=json.dumps(manifest))
 
 

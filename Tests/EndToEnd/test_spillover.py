@@ -37,11 +37,14 @@ class Names(FleetCase):
 @pytest.mark.destructive
 @pytest.mark.usefixtures("with_starling")
 class Pods(unittest.TestCase):
-    """Both clusters export the Pods of `installed.deploy` as `api`."""
+    """Both clusters export the Pods of `installed.deploy` as `api`. The slice lacks `traffic.followReplicas`."""
 
     @classmethod
     def setUpClass(cls):
         cls.near, cls.far = contexts()[:2]
+        manifest = json.loads(subprocess.check_output([clusters.binaries() / "starling", "get", "slice", "default", "-o", "json"]))
+        del manifest["spec"]["traffic"]
+        subprocess.run([clusters.binaries() / "starling", "apply", "-f", "-", "--wait"], input=json.dumps(manifest), text=True, check=True)
         installed.deploy([cls.near, cls.far])
         ports = [{"name": name.lower(), "protocol": name, "port": 80, "targetPort": 8080} for name in ("TCP", "UDP")]
         for context in (cls.near, cls.far):

@@ -50,7 +50,7 @@ private struct Sibling {
   @Test func namesAndBitsStay() {
     let released = [
       "sponsoredTokens", "findings", "accessRules", "exportRules", "trafficPolicies", "dualStack",
-      "ordinaryNames", "spreads",
+      "ordinaryNames", "spreads", "sliceDeclarations", "followReplicas",
     ]
     #expect(released.indices.compactMap { Ability(rawValue: $0)?.name } == released)
     #expect(Ability.allCases.count <= 63)
@@ -108,6 +108,15 @@ private struct Sibling {
     let peers = try #require(Sibling(0, "0.3.0").own.value["peers"])
     let record = Value.map(fields: ["peers": peers, "version": "0.3.0", "abilities": abilities])
     #expect(ClusterAbilities(record: record)?.names == [])
+  }
+
+  @Test func anOlderMemberJoinsASliceThatFollowsReplicas() throws {
+    var world = World()
+    world.set("cluster/b/info", Sibling(0, "0.3.0", AbilitySet(rawValue: 255)).own.value)
+    var manifest = slice(members: [member("a"), member("b")])
+    manifest.traffic.followsReplicas = true
+    let plan = try SlicePlan(applying: manifest, to: world.table)
+    #expect(plan.notes == ["b runs release 0.3.0, which ignores traffic.followReplicas"])
   }
 
   @Test func thePlanNamesMembersThatMayIgnoreASetting() throws {

@@ -8,7 +8,7 @@ struct CapacityTracker: Sendable {
   static let hold: UInt64 = 20_000
   /// A complete recovery counts at once, unless the previous one is younger than this.
   static let flapWindow: UInt64 = 60_000
-  /// How long deleted endpoints count as missing. Then the smaller size is the usual one.
+  /// How long deleted endpoints count as missing if the export does not say how many there should be.
   static let memory: UInt64 = 300_000
   /// How long the access filters of nodes may take to learn an address.
   static let warmUp: UInt64 = 1_500
@@ -23,22 +23,25 @@ struct CapacityTracker: Sendable {
   var nextDeadline: UInt64? { deadlines.values.min() }
 
   /// - Parameter changed: the services that changed since the last call.
-  mutating func update(_ slice: SliceView, changed: Changes<ServiceName>, now: UInt64) {
+  mutating func update(
+    _ slice: SliceView, own: OwnCapacity, changed: Changes<ServiceName>, now: UInt64
+  ) {
     // After a clock was set back, every deadline would be far away.
     guard now + Self.warmUp >= last else {
       self = CapacityTracker()
-      return update(slice, changed: .all, now: now)
+      return update(slice, own: own, changed: .all, now: now)
     }
     last = now
     let isFiltered = slice.access.mode == .enforce
     defer { wasFiltered = isFiltered }
     let names = changed.elements(or: Set(slice.services.map(\.service)).union(histories.keys))
-    for name in names.union(deadlines.filter { $0.value <= now }.keys) {
+    for name in names.union(own.changed).union(deadlines.filter { $0.value <= now }.keys) {
       let exports = slice.service(name)?.exports ?? []
       var next: [String: History] = [:]
       for export in exports where exports.count > 1 || isFiltered {
-        var history = histories[name]?[export.cluster] ?? History(export)
-        history.observe(export, now: now)
+        let current = own.current(export)
+        var history = histories[name]?[export.cluster] ?? History(current)
+        history.observe(current, followsReplicas: slice.traffic.followsReplicas, now: now)
         history.observeAddresses(
           isFiltered ? export.endpoints : [], areKnown: !wasFiltered, now: now)
         next[export.cluster] = history
@@ -55,6 +58,8 @@ struct CapacityTracker: Sendable {
     private var listed: Int
     private var peak: Int
     private var forgetAt: UInt64?
+    /// The export's count of wanted Pods, if it covers all endpoints of `peak`.
+    private var replicas: Int?
     private var steady: Int
     /// The least number of ready endpoints since it exceeded `steady`, and when it replaces that.
     private var rise: (count: Int, at: UInt64)?
@@ -78,12 +83,19 @@ struct CapacityTracker: Sendable {
 
     var deadline: UInt64? { [forgetAt, rise?.at, warming.values.min()].compactMap { $0 }.min() }
 
-    mutating func observe(_ export: ServiceExport, now: UInt64) {
+    mutating func observe(_ export: ServiceExport, followsReplicas: Bool, now: UInt64) {
       let wasComplete = steady >= usual
       (ready, listed) = Self.count(export)
       peak = max(peak, ready)
-      if let forgetAt, forgetAt <= now { peak = min(peak, listed) }
-      forgetAt = listed < peak ? forgetAt ?? now + CapacityTracker.memory : nil
+      // A count that appears while endpoints are missing may be that of the survivors alone.
+      replicas = followsReplicas && (replicas != nil || listed >= peak) ? export.replicas : nil
+      // With 0, other clusters take over and need the former size.
+      if let replicas, replicas > 0 {
+        (peak, forgetAt) = (min(peak, max(replicas, ready)), nil)
+      } else {
+        if let forgetAt, forgetAt <= now { peak = min(peak, listed) }
+        forgetAt = listed < peak ? forgetAt ?? now + CapacityTracker.memory : nil
+      }
 
       if ready < steady, ready < usual { hasFallen = true }
       if ready <= steady || wasComplete || (ready >= usual && calmAt <= now) {

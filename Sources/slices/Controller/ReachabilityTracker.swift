@@ -14,13 +14,17 @@ struct ReachabilityTracker: Sendable {
   /// The time at which the result changes by itself.
   private(set) var nextChange: WallTime?
   private(set) var silence = SilenceTracker()
+  private var own: OwnCapacity
   private var capacities: [String: CapacityTracker] = [:]
   /// Round trips in microseconds, keyed by cluster. They follow only large changes, so that the nearest cluster does not flap.
   private var roundTrips: [String: Int] = [:]
   /// When faltering clusters are given up, keyed by slice and cluster.
   private var giveUpAt: [String: [String: Instant]] = [:]
 
-  init(cluster: String) { self.cluster = cluster }
+  init(cluster: String) {
+    self.cluster = cluster
+    own = OwnCapacity(cluster: cluster)
+  }
 
   /// Tunnels decide, and gossip alone withdraws nothing. Gossip decides only for a slice that has no tunnels, or whose
   /// tunnels the platform does not know.
@@ -38,6 +42,7 @@ struct ReachabilityTracker: Sendable {
         roundTrips[cluster] = new
       }
     }
+    own.update(local)
     let drains = view.clusters.compactMapValues { $0.admission.drainStep(at: now.milliseconds) }
     var deadlines = drains.values.map(\.until)
     let (before, waiting) = (slices, giveUpAt)
@@ -72,7 +77,8 @@ struct ReachabilityTracker: Sendable {
         deadlines.append(now.milliseconds + Self.roundTripInterval)
       }
       capacities[slice.name, default: CapacityTracker()].update(
-        slice, changed: observation.changedServices(of: slice.name), now: now.milliseconds)
+        slice, own: own, changed: observation.changedServices(of: slice.name), now: now.milliseconds
+      )
       found.capacities = capacities[slice.name]?.capacities ?? [:]
       slices[slice.name] = found
     }

@@ -210,6 +210,7 @@ extension AdminSession {
             spec:
               cidr: \(cidr)
               dns: {ordinaryNames: true}
+              traffic: {followReplicas: true}
               members:
             \(members)
             """

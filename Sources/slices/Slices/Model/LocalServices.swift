@@ -234,6 +234,8 @@ public struct LocalService: Hashable, Sendable {
     public var ipFamilies: [IPAddress.Family] = []
     public var labels: [String: String] = [:]
     public var annotations: [String: String] = [:]
+    /// See `ServiceExport.replicas`.
+    public var replicas: Int?
 
     public init() {}
   }

@@ -10,6 +10,7 @@ extension PlanBuilder {
       (!manifest.traffic.policies.isEmpty, .trafficPolicies, "ignores traffic policies"),
       (manifest.network.ipv6Cidr != nil, .dualStack, "cannot use ipv6Cidr"),
       (manifest.dns.ordinaryNames, .ordinaryNames, "ignores dns.ordinaryNames"),
+      (manifest.traffic.followsReplicas, .followReplicas, "ignores traffic.followReplicas"),
     ]
     for setting in settings where setting.isUsed {
       let found = warnings(

@@ -4,6 +4,8 @@ internal import Base
 public struct SliceTraffic: Hashable, Sendable {
   /// The first policy that selects a service decides. Without one, affinity and `dns.policy` decide.
   public var policies: [TrafficPolicy]
+  /// Whether exports say how many Pods their owners ask for, so that a scale-down does not count as a loss.
+  public var followsReplicas = false
 
   public init(policies: [TrafficPolicy] = []) { self.policies = policies }
 
@@ -93,10 +95,12 @@ extension SliceTraffic: SliceSection {
       defer { item.refuseUnknownFields() }
       return TrafficPolicy(reading: &item)
     }
+    followsReplicas = reader.bool("followReplicas") ?? false
   }
 
   func write(_ writer: inout FieldWriter) {
     writer.put("policies", policies, default: []) { .list($0.map { $0.value() }) }
+    writer.put("followReplicas", followsReplicas, default: false)
   }
 }
 

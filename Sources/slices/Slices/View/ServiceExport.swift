@@ -30,6 +30,8 @@ public struct ServiceExport: Hashable, Sendable {
   public var vips: [IPAddress]
   /// The endpoints, ascending by address.
   public var endpoints: [ServiceEndpoint]
+  /// The number of Pods that the service's owners ask for; `nil` if the exporter does not say.
+  public var replicas: Int?
 
   public static let portLimit = 128
   /// How many different combinations of target ports the endpoints of one export can have.
@@ -220,6 +222,7 @@ extension ServiceExport: SliceSection {
     labels = reader.textMap("labels", limit: SlicePlacement.entryLimit)
     annotations = reader.textMap("annotations", limit: SlicePlacement.entryLimit)
     vips = reader.texts("vips", limit: 2, allowed: "an address") { IPAddress($0) }
+    replicas = reader.integer("replicas", in: 0...Int.max)
   }
 
   fileprivate var sectionValue: Value {
@@ -246,6 +249,7 @@ extension ServiceExport: SliceSection {
     writer.put("labels", labels)
     writer.put("annotations", annotations)
     writer.put("vips", vips.map(\.description))
+    if let replicas { writer.put("replicas", .integer(Int64(replicas))) }
   }
 }
 
