@@ -61,6 +61,23 @@ import Testing
     #expect(ServiceImport(merging: exports)?.type == .headless)
   }
 
+  @Test(arguments: ["a", "z"])
+  func anUnsetValueConflictsWithNothing(host: String) throws {
+    var one = export("b", created: 2, ports: [.init(name: "sql", port: 5432, appProtocol: "pg")])
+    (one.internalTrafficPolicy, one.ipFamilies) = ("Cluster", [.v4])
+    (one.sessionAffinity, one.trafficDistribution) = (.clientIP(timeoutSeconds: 5), "PreferClose")
+    (one.labels, one.annotations) = (["x": "y"], ["x": "y"])
+    let merged = try #require(ServiceImport(merging: [export(host, created: 1), one]))
+    #expect(merged.conflicts == [] && merged.sessionAffinity == one.sessionAffinity)
+
+    // The host hides no conflict between two clusters.
+    var other = one
+    (other.cluster, other.sessionAffinity, other.ports[0].appProtocol) = ("c", .none, "http")
+    let all = try #require(ServiceImport(merging: [export(host, created: 1), one, other]))
+    #expect(all.conflicts.map(\.reason) == [.port, .sessionAffinity])
+    #expect(all.conflicts.allSatisfy { $0.losers == ["c"] })
+  }
+
   @Test func conflictsCarryTheReasonsOfTheAPI() throws {
     var odd = export("b", created: 2, type: .headless, ports: [.init(port: 1)])
     odd.sessionAffinity = .clientIP(timeoutSeconds: 5)
@@ -69,7 +86,9 @@ import Testing
     odd.internalTrafficPolicy = "Local"
     odd.trafficDistribution = "PreferClose"
     odd.ipFamilies = [.v6]
-    let merged = try #require(ServiceImport(merging: [export("a", created: 1), odd]))
+    var plain = export("a", created: 1)
+    (plain.internalTrafficPolicy, plain.ipFamilies) = ("Cluster", [.v4])
+    let merged = try #require(ServiceImport(merging: [plain, odd]))
     #expect(merged.type == .clusterSetIP)
     #expect(
       ExportConflict.conditionReason(merged.conflicts)

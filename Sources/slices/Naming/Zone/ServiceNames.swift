@@ -100,9 +100,8 @@ struct ServiceNames: Sendable {
       }
       var forms: [([String], ZoneKinds)] = [(explicit, .slice)]
       forms += aliases.flatMap { Self.forms(ofAlias: $0) }
-      // SRV records are the product of targets, ports and names, and an exporter chooses all three. With these limits they
-      // grow with the sum.
-      let ports = 16 + 2 * service.ports.count / max(1, targets.count)
+      // An exporter also chooses the number of aliases, so those share one limit.
+      let ports = service.srvPortLimit(targets: targets.count)
       if !isShadowed {
         add(record, targets, service.ports.prefix(ports), at: base, [.slice, .clusterset])
       }

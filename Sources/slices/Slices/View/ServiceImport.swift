@@ -27,6 +27,11 @@ public struct ServiceImport: Hashable, Sendable {
     exports.first { $0.cluster == cluster }
   }
 
+  /// Returns how many of the first ports have SRV records, for a name with this number of targets.
+  ///
+  /// The records are the product of targets and ports, and an exporter chooses both. With this limit they grow with the sum.
+  public func srvPortLimit(targets: Int) -> Int { 16 + 2 * ports.count / max(1, targets) }
+
   /// Returns the service with other endpoints in one cluster's export.
   public func replacingEndpoints(of cluster: String, with endpoints: [ServiceEndpoint]) -> Self {
     guard let index = exports.firstIndex(where: { $0.cluster == cluster }) else { return self }
@@ -43,16 +48,18 @@ public struct ServiceImport: Hashable, Sendable {
     guard let oldest = exports.first else { return nil }
     service = oldest.service
     type = oldest.type
-    sessionAffinity = oldest.sessionAffinity
-    internalTrafficPolicy = oldest.internalTrafficPolicy
-    trafficDistribution = oldest.trafficDistribution
+    // An export without families serves all, and a later one does not narrow that.
     ipFamilies = oldest.ipFamilies
-    labels = oldest.labels
-    annotations = oldest.annotations
+    let model = exports.first(where: \.hasTraits) ?? oldest
+    sessionAffinity = model.sessionAffinity
+    internalTrafficPolicy = model.internalTrafficPolicy
+    trafficDistribution = model.trafficDistribution
+    labels = model.labels
+    annotations = model.annotations
     aliases = Set(exports.flatMap(\.aliases)).sorted()
     ports = Self.union(of: exports)
     self.exports = exports
-    conflicts = ExportConflict.find(in: exports)
+    conflicts = ExportConflict.find(in: Self.sharingAppProtocols(exports))
   }
 
   /// An export comes after those that were there before it, as it says itself, and the ranks decide the rest. So an
@@ -76,6 +83,22 @@ public struct ServiceImport: Hashable, Sendable {
       waiting.remove(out[out.count - 1].cluster)
     }
     return out
+  }
+
+  /// Gives each port without an `appProtocol` that of the first export which has one for it, for the comparison
+  /// only: a proxy must not speak a later export's protocol to the Pods of the first.
+  private static func sharingAppProtocols(_ exports: [ServiceExport]) -> [ServiceExport] {
+    guard exports.count > 1 else { return exports }
+    let named = exports.flatMap(\.ports).filter { !$0.appProtocol.isEmpty }
+    guard !named.isEmpty else { return exports }
+    let protocols = Dictionary(named.map { ($0.key, $0.appProtocol) }) { first, _ in first }
+    return exports.map { export in
+      var out = export
+      for (index, port) in export.ports.enumerated() where port.appProtocol.isEmpty {
+        out.ports[index].appProtocol = protocols[port.key] ?? ""
+      }
+      return out
+    }
   }
 
   private static func union(of exports: [ServiceExport]) -> [ServicePort] {
@@ -131,9 +154,11 @@ public struct ExportConflict: Hashable, Sendable {
   }
 
   static func find(in exports: [ServiceExport]) -> [ExportConflict] {
-    guard let oldest = exports.first else { return [] }
+    guard exports.count > 1 else { return [] }
     return Reason.allCases.compactMap { reason in
-      let losers = exports.dropFirst().filter { differs($0, from: oldest, by: reason) }
+      let rivals = exports.filter { $0.hasValue(for: reason) }
+      guard let oldest = rivals.first else { return nil }
+      let losers = rivals.dropFirst().filter { differs($0, from: oldest, by: reason) }
       let names = losers.map(\.cluster).sorted()
       return names.isEmpty
         ? nil : ExportConflict(reason: reason, winner: oldest.cluster, losers: names)
@@ -156,4 +181,24 @@ public struct ExportConflict: Hashable, Sendable {
     case .ipFamily: a.ipFamilies != b.ipFamilies
     }
   }
+}
+
+extension ServiceExport {
+  /// False for the export of a host, whose file has no `LocalService.Traits`. The API server gives each Service some.
+  fileprivate var hasTraits: Bool {
+    !internalTrafficPolicy.isEmpty || !ipFamilies.isEmpty || sessionAffinity != .none
+      || !trafficDistribution.isEmpty || !labels.isEmpty || !annotations.isEmpty
+  }
+
+  /// An unset value conflicts with nothing. For a Service, no affinity or no labels is a value.
+  fileprivate func hasValue(for reason: ExportConflict.Reason) -> Bool {
+    switch reason {
+    case .port, .type: true
+    case .ipFamily: !ipFamilies.isEmpty
+    case .sessionAffinity, .sessionAffinityConfig, .annotations, .labels, .internalTrafficPolicy,
+      .trafficDistribution:
+      hasTraits
+    }
+  }
+
 }
