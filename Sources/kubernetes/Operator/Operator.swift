@@ -42,6 +42,7 @@ public struct Operator: Sendable {
   private var gateways: GatewayOperator
   private var mirrors: Mirrors
   private var spreads: SpreadPlanner
+  private var replicas: WantedReplicas
   private var intake = ChangesetIntake()
   private var nextIntakeRetry = Instant.zero
   private var startGuard = StartGuard()
@@ -55,6 +56,7 @@ public struct Operator: Sendable {
     var planning = ServicePlanner.Configuration(
       cluster: own.cluster, consent: configuration.consent, home: own.namespace)
     planning.usesGatewayPath = configuration.usesGatewayPath
+    planning.usesKubeDNS = own.dns == .kubeDNS
     services = ServicePlanner(planning)
     cluster = ClusterPlanner(own)
     nodes = NodeNetworkPlanner(
@@ -63,14 +65,25 @@ public struct Operator: Sendable {
     gateways = GatewayOperator(configuration.gateways, codec)
     mirrors = Mirrors(own)
     spreads = SpreadPlanner(cluster: own.cluster)
+    replicas = WantedReplicas(cluster: own.cluster)
     events = PendingEvents(instance: configuration.node.short)
   }
 
   /// The services that ask for an export and do not get it, ascending. Exports that end with their namespace are left out.
   public var refusals: [ServiceExportReconciler.Refusal] {
-    services.refusals.filter {
-      objects?[ObjectID(.namespaces, ObjectKey(name: $0.service.namespace))]?.isTerminating != true
-    }
+    services.refusals.filter { !isTerminating(namespace: $0.service.namespace) }
+  }
+
+  /// The warnings that held in the last pass, ascending. Those about objects that are gone, or go with their namespace, are left out.
+  public var warnings: [EventRecorder.Statement] {
+    events.warnings.values.joined().filter {
+      ($0.uid.isEmpty || objects?[$0.about]?.uid == $0.uid)
+        && !isTerminating(namespace: $0.about.key.namespace)
+    }.sorted { ($0.about, $0.reason, $0.note) < ($1.about, $1.reason, $1.note) }
+  }
+
+  private func isTerminating(namespace: String) -> Bool {
+    objects?[ObjectID(.namespaces, ObjectKey(name: namespace))]?.isTerminating == true
   }
 
   /// The namespaces and calling Services of all Pods.
@@ -150,6 +163,8 @@ public struct Operator: Sendable {
     if let objects {
       let observation = complete(observation)
       describeServices(objects, observation, in: &local)
+      replicas.complete(
+        &local, services, observation.view, objects, changed: changed, effects: &effects)
       describeNodes(objects, in: &local)
       local.deployments = spreads.workloads(
         observation.view, objects, changed: changed, namespaces: services.namespaces,
@@ -285,6 +300,9 @@ public struct Operator: Sendable {
     if leadership.mayWrite { effects.append(.write(scaling + allowed)) }
     events.update("spreads", spreads.statements(plan, objects))
     recordEvents(objects, now: now, effects: &effects)
+    if let delay = events.lasting.delay(now: now.instant) {
+      report.recheckAfter = min(delay, report.recheckAfter ?? delay)
+    }
     return report
   }
 
@@ -330,7 +348,7 @@ public struct Operator: Sendable {
   private func recheckDelay(now: Instant) -> Duration? {
     var delays = filterRollout.waiting.values.map { $0 - now }
     if let end = nodes.inheritedFilters.deadline { delays.append(end - now) }
-    if let end = nodes.imports.deadline { delays.append(end - now) }
+    if let end = nodes.deadline { delays.append(end - now) }
     if let end = nodes.named.deadline { delays.append(end - now) }
     if let delay = services.recheckAfter { delays.append(delay) }
     if spreads.lacksRole { delays.append(SpreadPlanner.roleInterval) }
@@ -340,7 +358,9 @@ public struct Operator: Sendable {
   }
 
   private mutating func recordEvents(_ objects: ClusterObjects, now: Now, effects: inout [Effect]) {
-    for (service, statements) in services.statements { events.update("\(service)", statements) }
+    for service in services.planned.union(services.statements.keys) {
+      events.update("\(service)", services.statements[service] ?? [])
+    }
     if let statements = cluster.statements { events.update("operator", statements) }
     events.update("gateways", gateways.statements(objects))
     events.update("nodes", nodes.statements)
