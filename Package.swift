@@ -396,7 +396,7 @@ let package = Package(
         "Slices", "Tunnel",
       ]),
     tests("Installer", ["Base", "Kubernetes", "Operator", "Slices"]),
-    tests("Diagnosis", ["Base", "Kubernetes", "Slices", "Tunnel"]),
+    tests("Diagnosis", ["Base", "Kubernetes", "Operator", "Replication", "Slices", "Tunnel"]),
     tests("Standalone", ["Base", "Controller", "Netlink", "Replication", "Slices"]),
     tests("Nodes", ["Base", "Kubernetes", "Netlink"]),
     tests(

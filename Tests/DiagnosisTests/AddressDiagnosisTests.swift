@@ -1,5 +1,6 @@
-import Diagnosis
 import Testing
+
+@testable import Diagnosis
 
 /// The hosts `a`, `b` and `c` have the public addresses 203.0.113.1 to 3.
 @Suite struct AddressDiagnosisTests {

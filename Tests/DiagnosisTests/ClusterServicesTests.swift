@@ -16,7 +16,9 @@ import Testing
     func entry(_ name: String) -> ClusterServices.Entry {
       ClusterServices(objects).entry(ServiceName(namespace: "shop", name: name))
     }
-    let ours: JSON = ["labels": [ObjectNames.managedBy: .string(ObjectNames.manager)]]
+    let ours: JSON = [
+      "labels": [ObjectNames.managedBy: .string(ObjectNames.manager), ObjectNames.slice: "blue"]
+    ]
     put(.services, "alias", ours, spec: ["type": "ExternalName"])
     put(.services, "stand-in", ours)
     put(.services, "own", ["annotations": ["starling.dev/span": "false"]])

@@ -1,6 +1,7 @@
-import Diagnosis
 import Slices
 import Testing
+
+@testable import Diagnosis
 
 @Suite struct FleetDiagnosisTests {
   private var members = ["a", "b", "c", "d"].map { name in

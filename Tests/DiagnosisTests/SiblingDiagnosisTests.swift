@@ -1,5 +1,6 @@
-import Diagnosis
 import Testing
+
+@testable import Diagnosis
 
 /// Cluster `a` has the peers 0 and 1, `b` has 2 and 3, and the host `c` has 4.
 @Suite struct SiblingDiagnosisTests {

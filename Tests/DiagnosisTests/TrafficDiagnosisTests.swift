@@ -1,7 +1,7 @@
 import Base
-import Diagnosis
 import Testing
 
+@testable import Diagnosis
 @testable import Slices
 
 /// Five hosts in one slice, in which `b` exports `shop/web`.

@@ -56,12 +56,14 @@ public struct ClusterDiagnosis: Sendable {
         pods[name]?.lazy.compactMap { Self.problem(ofAgent: $0, now: now) }.first
         ?? (isGone ? nil : NodeStatus.problems([network]).first?.message)
       if let problem {
-        out.append(Finding(.nodeAgentFailing, "node/\(name)", problem, arguments: [namespace]))
+        out.append(
+          Finding(.nodeAgentFailing, "node/\(name)", problem, facts: Facts(namespace: namespace)))
       }
       if isOld(network), isGone || network.status["observedGeneration"] == nil {
         out.append(
           Finding(
-            .nodeAgentMissing, "node/\(name)", "no agent reports from it", arguments: [namespace]))
+            .nodeAgentMissing, "node/\(name)", "no agent reports from it",
+            facts: Facts(namespace: namespace)))
       }
     }
     for service in objects.all(.services)
@@ -72,7 +74,7 @@ public struct ClusterDiagnosis: Sendable {
       out.append(
         Finding(
           .loadBalancerPending, "service/\(service.key)", "it has no external address",
-          arguments: [namespace, service.name]))
+          facts: Facts(namespace: namespace, service: service.name)))
     }
     return out
   }
@@ -108,5 +110,12 @@ public struct ClusterDiagnosis: Sendable {
 
   private func isServed(_ type: ResourceType) -> Bool {
     [type, type.version(MCS.versions[1])].contains { objects[$0] != nil && objects.isServed($0) }
+  }
+}
+
+extension Finding {
+  /// Whether it says that the peers' own Service has no load balancer.
+  public var isAboutPeersBalancer: Bool {
+    code == FindingCode.loadBalancerPending.rawValue && facts?.service == "starling"
   }
 }

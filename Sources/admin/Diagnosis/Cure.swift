@@ -5,40 +5,27 @@ internal import Slices
 /// What to do about a finding.
 ///
 /// An admin types the command, and a finding can come from a cluster that was taken over. So the peer that was asked writes
-/// the command itself, and takes only single words without meaning to a shell from the finding.
+/// the command itself, and takes nothing from the finding but its `Facts`.
 struct Cure {
-  private let code: FindingCode
-  private let cluster: String
-  private let arguments: [String]
-
-  /// `nil` if an argument is not such a word.
-  init?(_ code: FindingCode, cluster: String, arguments: [String]) {
-    guard arguments.count <= 64, arguments.allSatisfy(Self.isWord) else { return nil }
-    (self.code, self.cluster, self.arguments) = (code, cluster, arguments)
-  }
-
-  private static func isWord(_ text: String) -> Bool {
-    (1...128).contains(text.utf8.count) && text.first != "-"
-      && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-._:/".contains($0)) }
-  }
-
-  private subscript(index: Int) -> String { index < arguments.count ? arguments[index] : "NAME" }
+  let code: FindingCode
+  let cluster: String
+  let facts: Facts
 
   var advice: String {
     switch code {
     case .peerUnreachable: peerCure.advice
     case .peerDegraded:
       peerCure.advice
-        + (arguments.count > 1
+        + (facts.namespace != nil
           ? "" : " If the peer is gone for good, revoke its key: `starling revoke`.")
     case .clusterRebuilt:
       "Replace the cluster's peers. Then start the new peer with an empty data directory, and join with the token "
         + "that this command prints: see docs/how-to/replace-a-cluster.md."
     case .gossipUDPBlocked, .tunnelDown, .tunnelDetour:
-      addressFault?.advice(port: self[2])
-        ?? "Allow UDP to port \(self[1]), also in firewalls in front of the host."
+      facts.addressFault?.advice(port: port)
+        ?? "Allow UDP to \(port), also in firewalls in front of the host."
     case .gossipTCPBlocked:
-      "Allow TCP to port \(self[1]), or set `advertise` to an address that others can reach."
+      "Allow TCP to \(port), or set `advertise` to an address that others can reach."
     case .clockOffset: "Set the clock."
     case .versionSkew: "Finish the upgrade: see docs/how-to/upgrade.md."
     case .stateDiffers: "Look for changes that this peer refused."
@@ -53,7 +40,7 @@ struct Cure {
     case .duplicateIdentity: "Stop the copy, empty its dataDir, and give it a token of its own."
     case .storageFailing: "Free space on the volume of dataDir. The peer then continues by itself."
     case .storageLow: "Free space on the volume of dataDir."
-    case .nameServerSilent: "Allow UDP to port \(self[1])."
+    case .nameServerSilent: "Allow UDP to \(port)."
     case .trustAlarm: "Revoke the key that this command names."
     case .editConflict: "Apply the manifest that you want. This command shows both values."
     case .sliceInvalid: "Correct the manifest."
@@ -62,7 +49,7 @@ struct Cure {
     case .clusterNotJoined: "Let the cluster join, or remove it from the slice."
     case .clusterDrained: "If its maintenance is over, send traffic to it again."
     case .namespaceNotInSlice: "Add the namespace to the slice."
-    case .exportRefused: "Correct the export, or the slice's `exports`."
+    case .exportRefused: facts.refusal?.advice ?? "Correct the export, or the slice's `exports`."
     case .exportConflict: "Give the service the same definition in all clusters."
     case .endpointOverlap:
       "Correct the clusters' `ranges`. If they share the network, give both the same label `network`."
@@ -70,12 +57,20 @@ struct Cure {
       "Check the readiness of its Pods, or `ready` in the services file. A new endpoint also waits until its node or host serves it."
     case .endpointUnreachable:
       "Start the application, or correct its address and `targetPort` in the services file."
-    case .exportUnreachable: (TrafficSide(rawValue: self[0]) ?? .exporter).advice
+    case .exportUnreachable: (facts.side ?? .exporter).advice
     case .noRouteBack:
-      "On the server, route the slice through this host: `ip route add \(self[0]) via \(self[1])`. "
+      "On the server, route the slice through this host\(routeBack.text ?? ""). "
         + "If that route exists, allow the range in the server's firewall."
     case .spreadShort:
       "Correct the entry, or give its clusters room or consent. `explain` has the cure for each cluster."
+    case .spreadLimited:
+      "Correct what the message names, so that the cluster can take replicas over."
+    case .olderSigner:
+      "Upgrade the cluster. Until then, annotate its Slice objects with starling.dev/on-delete=Keep."
+    case .nameAmbiguous:
+      "Rename one of them. For a service, you can also add its namespace to the slice that should answer."
+    case .limitReached:
+      "Divide the Service, or give the slices ranges that end at an octet, such as a /16."
     case .servicesFileInvalid: "Correct the file. Its last valid content stays in force."
     case .capabilityMissing: "Start starlingd from its systemd unit, which grants CAP_NET_ADMIN."
     case .packetRulesMissing:
@@ -92,7 +87,13 @@ struct Cure {
     case .rightsMissing: "Apply Starling's manifests again; with Helm, run `helm upgrade`."
     case .crdMissing: "Apply Starling's CRDs again."
     case .objectRefused: "Change the quota or admission policy that the message names."
-    case .namespaceUnlabelled: "Label the namespace."
+    case .namespaceUnlabelled:
+      facts.tool.map { "Add the label to the namespace's manifest in Git: \($0.name) deploys it." }
+        ?? "Label the namespace. If a tool deploys it, add the label to its manifest."
+    case .labelNotInGit: "Add the label to the namespace's manifest in Git."
+    case .sliceMissing: "Apply the slice. If the label is wrong or left over, correct or remove it."
+    case .sliceStalled: "Correct what the message names: see docs/events.md#a-slice-with-a-spec."
+    case .annotationIgnored: "Correct the annotation: see docs/kubernetes.md#services."
     case .clusterDNSNotForwarding:
       "Check that the cluster's DNS runs, and that it forwards the zones: see `kubernetes.dns.adapter`."
     case .loadBalancerPending: "Check the cluster's load balancer controller."
@@ -103,7 +104,7 @@ struct Cure {
       "Add a second peer. If `starling install` set the cluster up, running it again does the same as this command."
     case .peerNotAdmitted: "Admit the Pod's key."
     case .peersOnOneNode:
-      "The leader moves one peer within a minute. If they stay together, delete this Pod, and its claim data-\(self[1]) if the volume is bound to the node."
+      "The leader moves one peer within a minute. If they stay together, delete this Pod, and \(facts.claim) if the volume is bound to the node."
     case .gatewaysOnOneNode:
       "Delete one Pod, so that it starts on another node. The slice's `gatewayNodes` has to allow a second node."
     case .standbyDNSDown:
@@ -114,51 +115,51 @@ struct Cure {
   }
 
   /// Empty if no command is right for every site.
-  var command: String {
+  var command: String { template.text ?? "" }
+
+  private var template: Template {
     switch code {
     case .peerUnreachable, .peerDegraded: peerCure.command
     case .gatewayDown, .gatewayDegraded:
-      arguments.isEmpty
-        ? "" : "kubectl -n \(self[0]) describe pods -l app.kubernetes.io/component=gateway"
+      "\(kubectl) describe pods -l app.kubernetes.io/component=gateway"
     case .gossipUDPBlocked, .gossipTCPBlocked, .tunnelDown, .tunnelDetour, .nameServerSilent:
-      openPort
+      "\(openPort)"
     case .clusterRebuilt: "starling replace \(cluster)"
     case .clockOffset: "timedatectl set-ntp true"
     case .stateDiffers: "starling log --rejected"
     case .trustAlarm, .editConflict: "starling conflicts"
-    case .sliceInvalid, .sliceNotServed, .rangeOverlap: "starling edit slice \(self[0])"
-    case .clusterNotJoined: "starling slice leave \(self[0]) \(cluster)"
-    case .spreadShort: "starling explain spread/\(self[0])"
+    case .sliceInvalid, .sliceNotServed, .rangeOverlap: "starling edit slice \(facts.slice)"
+    case .clusterNotJoined: "starling slice leave \(facts.slice) \(cluster)"
+    case .spreadShort, .spreadLimited: "starling explain spread/\(facts.deployment)"
     case .clusterDrained: "starling undrain \(cluster)"
     case .namespaceNotInSlice:
-      "starling slice join \(self[0]) \(cluster)"
-        + arguments.dropFirst().map { " --namespace \($0)" }.joined()
+      "starling slice join \(facts.slice) \(cluster)\(facts.namespaces.map { " --namespace " + $0 }.joined())"
     case .packetRulesMissing: "apt-get install nftables"
-    case .forwardingOff: "sysctl -w net/ipv4/conf/\(self[0])/forwarding=1"
-    case .firewallDropsForwarding:
-      FirewallChain(path: Array(arguments.prefix(3))).map { chain in
-        let local = arguments.dropFirst(3).compactMap { IPPrefix($0).flatMap(chain.fix(block:)) }
-        return ([chain.fix(prefix: GatewayDevice.namePrefix)] + local).joined(separator: "; ")
-      } ?? ""
+    case .forwardingOff: "sysctl -w net/ipv4/conf/\(facts.device)/forwarding=1"
+    case .firewallDropsForwarding: "\(acceptForwarded)"
     case .firewallDropsConnections:
-      FirewallChain(path: Array(arguments.prefix(3)))?
-        .fix(prefix: GatewayDevice.namePrefix, isIncoming: self[3] != "output") ?? ""
-    case .routeConflict: "ip route del \(self[0])"
+      "\(facts.chain?.fix(prefix: GatewayDevice.namePrefix, isIncoming: facts.hook != .output))"
+    case .routeConflict: "ip route del \(facts.range)"
+    case .sliceStalled: "kubectl describe slices.starling.dev \(facts.slice)"
     case .rightsMissing, .crdMissing: "starling install \(Self.context)"
-    case .namespaceUnlabelled:
-      "kubectl label --overwrite namespace \(self[0]) starling.dev/slice=\(self[1])"
-    case .loadBalancerPending: "kubectl -n \(self[0]) describe service \(self[1])"
-    case .nodeAgentMissing: "kubectl -n \(self[0]) describe daemonset starling-node"
-    case .nodeAgentFailing: "kubectl -n \(self[0]) rollout restart daemonset starling-node"
+    case .namespaceUnlabelled where facts.tool == nil:
+      "kubectl label --overwrite namespace \(facts.namespace) starling.dev/slice=\(facts.slice)"
+    case .loadBalancerPending: "\(kubectl) describe service \(facts.service)"
+    case .nodeAgentMissing: "\(kubectl) describe daemonset starling-node"
+    case .nodeAgentFailing: "\(kubectl) rollout restart daemonset starling-node"
     case .kubeProxyDown: "kubectl -n kube-system rollout restart daemonset kube-proxy"
     case .singlePeer:
-      "kubectl -n \(self[0]) scale statefulset starling --replicas=2 && "
-        + "until key=\(key(of: "starling-1")); do sleep 3; done && \(admit) \"$key\""
-    case .peerNotAdmitted: "\(admit) \"\(key(of: self[1]))\""
-    case .peersOnOneNode, .gatewaysOnOneNode: "kubectl -n \(self[0]) delete pod \(self[1])"
+      """
+      \(kubectl) scale statefulset starling --replicas=2 && \
+      until key=\(key(of: "starling-1")); do sleep 3; done && \(admit) "$key"
+      """
+    case .peerNotAdmitted: "\(admit) \"\(key(of: facts.pod))\""
+    case .peersOnOneNode, .gatewaysOnOneNode: "\(kubectl) delete pod \(facts.pod)"
     case .standbyDNSDown:
-      "kubectl -n \(self[0]) scale deployment starling-names --current-replicas=0 --replicas=1 2>/dev/null || "
-        + "kubectl -n \(self[0]) describe deployments,pods -l app.kubernetes.io/component=names"
+      """
+      \(kubectl) scale deployment starling-names --current-replicas=0 --replicas=1 2>/dev/null || \
+      \(kubectl) describe deployments,pods -l app.kubernetes.io/component=names
+      """
     default: ""
     }
   }
@@ -168,25 +169,35 @@ struct Cure {
   /// The key that follows comes from a Pod, and `--` keeps it from being read as a flag.
   private var admit: String { "starling admit --yes \(Self.context) -- \(cluster)" }
 
-  private func key(of pod: String) -> String {
-    "$(kubectl -n \(self[0]) exec \(pod) -- starling status -o 'jsonpath={.key}')"
+  private func key(of pod: String?) -> Template {
+    "$(\(kubectl) exec \(pod) -- starling status -o 'jsonpath={.key}')"
   }
 
-  /// The arguments are a `SilenceCause`, and for a Pod that its sibling sees, the namespace and the Pod's name.
-  private var peerCure: (advice: String, command: String) {
-    (SilenceCause(rawValue: self[0]) ?? .noAnswer).cure(namespace: self[1], pod: self[2])
+  private var kubectl: Template { "kubectl -n \(facts.namespace)" }
+  private var port: String { facts.port.map { "port \($0)" } ?? "the port" }
+  private var routeBack: Template { ": `ip route add \(facts.range) via \(facts.router)`" }
+
+  private var peerCure: (advice: String, command: Template) {
+    (facts.silence ?? .noAnswer).cure(facts)
   }
 
-  private var addressFault: SiteAddresses.Fault? { SiteAddresses.Fault(rawValue: self[0]) }
-
-  /// The arguments are the transport, the port, and three words for each chain of the host's firewall. The fault of an
-  /// address can come before them; then an open port helps only in a private network.
-  private var openPort: String {
-    let start = addressFault == .unshared ? 1 : 0
-    let transport = self[start]
-    guard ["tcp", "udp"].contains(transport), let port = UInt16(self[start + 1]) else { return "" }
-    return stride(from: start + 2, to: arguments.count, by: 3).compactMap {
-      FirewallChain(path: Array(arguments[$0...].prefix(3)))?.fix(transport: transport, port: port)
-    }.joined(separator: "; ")
+  private var acceptForwarded: String? {
+    guard let chain = facts.chain else { return nil }
+    let local = facts.blocks.compactMap(chain.fix(block:))
+    return ([chain.fix(prefix: GatewayDevice.namePrefix)] + local).joined(separator: "; ")
   }
+
+  /// If the address has a fault, an open port helps only in a private network.
+  private var openPort: String? {
+    guard facts.addressFault ?? .unshared == .unshared, let transport = facts.transport,
+      let port = facts.port
+    else { return nil }
+    return facts.inputChains.map { $0.fix(transport: transport.rawValue, port: port) }.joined(
+      separator: "; ")
+  }
+}
+
+extension Facts {
+  /// The words for the volume claim of a peer's Pod.
+  var claim: String { pod.map { "its claim data-\($0)" } ?? "its claim" }
 }

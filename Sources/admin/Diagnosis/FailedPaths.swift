@@ -1,4 +1,5 @@
 internal import Base
+internal import Nodes
 
 /// Names few clusters that explain all failed paths of one kind: a greedy vertex cover.
 struct FailedPaths {
@@ -121,12 +122,12 @@ struct FailedPaths {
         message += "; the cause can also be there"
         if isAboutAddresses, let far = gateways[ends[0]].flatMap(place) { message += " (\(far))" }
       }
-      let opening =
-        [isTCP ? "tcp" : "udp", "\(port)"] + report.inputChains.prefix(isOutgoing ? 0 : 24)
+      let facts = Facts(
+        addressFault: faults[cluster], transport: isTCP ? .tcp : .udp, port: port,
+        inputChains: FirewallChain.all(inPaths: report.inputChains.prefix(isOutgoing ? 0 : 24)))
       out.append(
         Finding(
-          code, "port/\(port)", message,
-          arguments: (faults[cluster].map { [$0.rawValue] } ?? []) + opening
+          code, "port/\(port)", message, facts: facts
         ).attributed(to: cluster))
     }
     return out

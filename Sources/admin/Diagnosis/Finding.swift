@@ -9,7 +9,7 @@ public struct Finding: Codable, Hashable, Sendable {
     case warning
   }
 
-  /// A `FindingCode`, or the code of a later release.
+  /// A `FindingCode`, the reason of a warning Event, or the code of a later release.
   public var code: String
   public var severity: Severity
   /// The cluster in which to act; empty for the signed state, which any peer can change.
@@ -19,29 +19,36 @@ public struct Finding: Codable, Hashable, Sendable {
   public var message: String
   /// The slice whose members may see the object; `nil`: members of all slices of the cluster.
   public var slice: String?
-  /// The words that `command` is made from.
-  public var arguments: [String]
+  /// The `facts` as they travel between peers.
+  var arguments: [String]
   public var advice = ""
   /// The shell command that cures the problem or shows the next step; can be empty.
   public var command = ""
 
-  public init(
+  init(
     _ code: FindingCode, _ object: String, _ message: String, slice: String? = nil,
-    arguments: [String] = []
+    facts: Facts = Facts()
   ) {
-    self.code = code.rawValue
-    severity = code.severity
-    self.object = object
-    self.message = message
-    self.slice = slice
-    self.arguments = arguments
+    (self.code, severity) = (code.rawValue, code.severity)
+    (self.object, self.message, self.slice) = (object, message, slice)
+    arguments = facts.words(of: code)
   }
+
+  /// Creates the finding for a warning Event whose cause lasts.
+  init(reason: String, _ object: String, _ note: String, slice: String?) {
+    (code, severity) = (reason, .warning)
+    (self.object, message, self.slice) = (object, note, slice)
+    arguments = Facts(origin: .event).words(of: nil)
+  }
+
+  /// `nil` if they are hidden from the reader, or not safe to use.
+  var facts: Facts? { Facts(words: arguments, of: FindingCode(rawValue: code)) }
 
   /// Returns the finding as an admin sees it: attributed to a cluster, with printable text and this peer's own cure.
   public func attributed(to cluster: String) -> Finding {
     var out = self
-    let cure = FindingCode(rawValue: code).flatMap {
-      Cure($0, cluster: cluster, arguments: arguments)
+    let cure = FindingCode(rawValue: code).flatMap { code in
+      facts.map { Cure(code: code, cluster: cluster, facts: $0) }
     }
     out.cluster = cluster
     out.severity = FindingCode(rawValue: code)?.severity ?? severity
@@ -49,7 +56,11 @@ public struct Finding: Codable, Hashable, Sendable {
     out.object = object.printable(limit: 256)
     out.message = message.printable(limit: 1024)
     (out.slice, out.arguments) = (nil, [])
-    out.advice = cure?.advice ?? "Run `starling doctor` at a peer of \(cluster)."
+    let general =
+      facts?.origin == .event
+      ? "Correct what the message names: docs/events.md describes the code."
+      : "Run `starling doctor` at a peer of \(cluster)."
+    out.advice = cure?.advice ?? general
     out.command = cure?.command ?? ""
     return out
   }
@@ -61,11 +72,14 @@ public struct Finding: Codable, Hashable, Sendable {
   ///
   /// - Parameter shared: those of this cluster's `count` slices that have the reader's cluster too.
   public func redacted(sharing shared: Set<String>, of count: Int) -> Finding {
-    guard let code = FindingCode(rawValue: code), code.namesServices,
+    guard FindingCode(rawValue: code)?.namesServices ?? true,
       slice.map({ !shared.contains($0) }) ?? (shared.count < max(1, count))
     else { return self }
-    // No cure follows from an empty argument.
-    return Finding(code, "service", "only members of the slice see the details", arguments: [""])
+    var out = self
+    (out.object, out.message) = ("service", "only members of the slice see the details")
+    // No cure follows from an empty word.
+    (out.slice, out.arguments) = (nil, [""])
+    return out
   }
 }
 
@@ -82,10 +96,17 @@ extension [Finding] {
     return filter { !hidden.contains($0.code) }
   }
 
-  /// The first 16 findings of each code, so that a thousand broken services hide no other problem.
+  /// The first 16 findings of each code, so that a thousand broken services hide no other problem. Of long findings
+  /// it takes fewer, because a peer cannot send an answer above 256 KiB.
   public var bounded: [Finding] {
+    [16, 4].lazy.map(first(ofEachCode:)).first { shown in
+      shown.reduce(0) { $0 + $1.object.utf8.count + $1.message.utf8.count + 200 } <= 128 << 10
+    } ?? first(ofEachCode: 1)
+  }
+
+  private func first(ofEachCode count: Int) -> [Finding] {
     Dictionary(grouping: self, by: \.code).sorted { $0.key < $1.key }.prefix(64).flatMap { _, all in
-      var shown = Array(all.prefix(16))
+      var shown = Array(all.prefix(count))
       if all.count > shown.count {
         shown[shown.count - 1].message += " (and \(all.count - shown.count) more)"
       }

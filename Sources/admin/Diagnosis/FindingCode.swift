@@ -33,6 +33,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case sliceNotServed = "SliceNotServed"
   case clusterNotJoined = "ClusterNotJoined"
   case clusterDrained = "ClusterDrained"
+  case olderSigner = "OlderSigner"
 
   // Services.
   case namespaceNotInSlice = "NamespaceNotInSlice"
@@ -45,6 +46,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case noRouteBack = "NoRouteBack"
   case servicesFileInvalid = "ServicesFileInvalid"
   case spreadShort = "SpreadShort"
+  case spreadLimited = "SpreadLimited"
 
   // Standalone hosts.
   case capabilityMissing = "CapabilityMissing"
@@ -64,6 +66,12 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case crdMissing = "CRDMissing"
   case objectRefused = "ObjectRefused"
   case namespaceUnlabelled = "NamespaceUnlabelled"
+  case labelNotInGit = "LabelNotInGit"
+  case sliceMissing = "SliceMissing"
+  case sliceStalled = "SliceStalled"
+  case annotationIgnored = "AnnotationIgnored"
+  case nameAmbiguous = "NameAmbiguous"
+  case limitReached = "LimitReached"
   case clusterDNSNotForwarding = "ClusterDNSNotForwarding"
   case loadBalancerPending = "LoadBalancerPending"
   case nodeAgentMissing = "NodeAgentMissing"
@@ -84,7 +92,10 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .pathMTULow, .storageLow, .editConflict, .clusterNotJoined, .clusterDrained, .exportConflict,
       .resolverNotForwarding, .namespaceUnlabelled, .nodeAgentMissing, .kubeProxyDown,
       .peerDegraded, .tunnelDegraded, .singlePeer, .peerNotAdmitted, .peersOnOneNode,
-      .gatewaysOnOneNode, .standbyDNSDown, .stateNotSaved, .spreadShort:
+      .gatewaysOnOneNode, .standbyDNSDown, .stateNotSaved, .spreadShort, .spreadLimited,
+      .olderSigner,
+      .labelNotInGit,
+      .sliceMissing, .sliceStalled, .annotationIgnored, .nameAmbiguous, .limitReached:
       .warning
     default: .error
     }
@@ -108,7 +119,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   var isCommon: Bool {
     [
       .clusterDrained, .clusterNotJoined, .sliceInvalid, .editConflict, .trustAlarm,
-      .clusterRebuilt, .spreadShort,
+      .clusterRebuilt, .spreadShort, .spreadLimited, .olderSigner,
     ].contains(self)
   }
 
@@ -121,7 +132,8 @@ public enum FindingCode: String, CaseIterable, Sendable {
   var namesServices: Bool {
     [
       .namespaceNotInSlice, .exportRefused, .exportConflict, .noReadyEndpoints,
-      .endpointOverlap, .endpointUnreachable, .servicesFileInvalid, .objectRefused,
+      .endpointOverlap, .endpointUnreachable, .servicesFileInvalid, .objectRefused, .sliceStalled,
+      .annotationIgnored, .nameAmbiguous, .limitReached,
     ].contains(self)
   }
 }

@@ -111,7 +111,7 @@ public struct FleetDiagnosis: Sendable {
         guard code?.isCommon != true else { continue }
         // That cure must not make a cluster a member.
         if code == .namespaceNotInSlice,
-          !(peer.slices + [""]).contains(finding.arguments.first ?? "")
+          let slice = finding.facts?.slice, !peer.slices.contains(slice)
         {
           continue
         }
@@ -145,9 +145,9 @@ public struct FleetDiagnosis: Sendable {
   }
 
   private func finding(
-    _ code: FindingCode, _ member: Member, _ message: String, _ arguments: [String] = []
+    _ code: FindingCode, _ member: Member, _ message: String
   ) -> Finding {
-    Finding(code, "peer/\(member.node)", message, arguments: arguments).attributed(
+    Finding(code, "peer/\(member.node)", message).attributed(
       to: member.cluster)
   }
 

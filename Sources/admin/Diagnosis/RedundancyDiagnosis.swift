@@ -41,7 +41,8 @@ public struct RedundancyDiagnosis: Sendable {
       out.append(
         Finding(
           .standbyDNSDown, "deployment/starling-names",
-          "it has no ready Pod, so names would fail while no peer runs", arguments: [namespace]))
+          "it has no ready Pod, so names would fail while no peer runs",
+          facts: Facts(namespace: namespace)))
     }
     if let stateCopyProblem {
       out.append(
@@ -61,7 +62,7 @@ public struct RedundancyDiagnosis: Sendable {
         Finding(
           .peerDegraded, set,
           "it has one Pod for \(admitted) admitted peers; traffic is not affected",
-          arguments: [SilenceCause.podMissing.rawValue, namespace])
+          facts: Facts(silence: .podMissing, namespace: namespace))
       ]
     }
     guard usableNodes > 1 else { return [] }
@@ -69,7 +70,7 @@ public struct RedundancyDiagnosis: Sendable {
       Finding(
         .singlePeer, set,
         "it runs one peer, although \(usableNodes) nodes could; the loss of its node would freeze endpoint health and gateways",
-        arguments: [namespace])
+        facts: Facts(namespace: namespace))
     ]
   }
 
@@ -77,7 +78,7 @@ public struct RedundancyDiagnosis: Sendable {
     func degraded(_ cause: SilenceCause, _ text: String) -> Finding {
       Finding(
         .peerDegraded, "pod/\(pod.name)", "\(text); the other peer does its work",
-        arguments: [cause.rawValue, namespace, pod.name])
+        facts: Facts(silence: cause, namespace: namespace, pod: pod.name))
     }
     guard let node = pod.node else { return degraded(.podNotReady, "it has no node") }
     if downNodes.contains(node) { return degraded(.nodeDown, "its node \(node) is down") }
@@ -89,7 +90,7 @@ public struct RedundancyDiagnosis: Sendable {
     return Finding(
       .peerNotAdmitted, "pod/\(pod.name)",
       "it is not admitted, so it cannot take over, and it blocks rollouts of the peers",
-      arguments: [namespace, pod.name])
+      facts: Facts(namespace: namespace, pod: pod.name))
   }
 
   private func sharedNode(_ pods: [Pod], _ code: FindingCode, _ effect: String) -> [Finding] {
@@ -101,7 +102,7 @@ public struct RedundancyDiagnosis: Sendable {
       Finding(
         code, "node/\(node)",
         "it runs \(pods.map(\.name).sorted().joined(separator: ", ")); \(effect)",
-        arguments: [namespace, last])
+        facts: Facts(namespace: namespace, pod: last))
     ]
   }
 }

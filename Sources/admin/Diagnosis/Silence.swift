@@ -15,7 +15,7 @@ public struct Silence: Sendable {
   public init() {}
 }
 
-/// The likely reason why a peer does not answer. It selects the cure, as the first argument of a finding.
+/// The likely reason why a peer does not answer. It selects the cure.
 enum SilenceCause: String {
   /// Gossip still hears it.
   case heardByOthers
@@ -53,7 +53,7 @@ enum SilenceCause: String {
     + "kubectl -n $ns delete pvc/data-$pod pod/$pod; done; "
     + "kubectl get pods -A -l $peers -o wide"
 
-  func cure(namespace: String, pod: String) -> (advice: String, command: String) {
+  func cure(_ facts: Facts) -> (advice: String, command: Template) {
     switch self {
     case .heardByOthers:
       (
@@ -98,24 +98,24 @@ enum SilenceCause: String {
       (
         "If the peer's Pod runs, allow TCP and UDP to the address. If there is none, or its node is NotReady, this command "
           + "starts one, and replaces a volume that is bound to the lost node.",
-        Self.freePods
+        "\(Self.freePods)"
       )
     case .nodeDown:
       (
         "The leader starts the Pod on another node. If that takes more than two minutes, delete the Pod, "
-          + "and its claim data-\(pod) if the volume is bound to the node.",
-        "kubectl -n \(namespace) delete pod \(pod) --force"
+          + "and \(facts.claim) if the volume is bound to the node.",
+        "kubectl -n \(facts.namespace) delete pod \(facts.pod) --force"
       )
     case .podNotReady:
       (
         "The Pod returns by itself after a restart, or about 90 s after the loss of its node. Otherwise its events say why.",
-        "kubectl -n \(namespace) describe pod \(pod)"
+        "kubectl -n \(facts.namespace) describe pod \(facts.pod)"
       )
     case .podMissing:
       (
         "Run two Pods. If one peer is what you want, take the other's key from `starling members -o json`, "
           + "and run `starling revoke KEY --keep all`.",
-        "kubectl -n \(namespace) scale statefulset starling --replicas=2"
+        "kubectl -n \(facts.namespace) scale statefulset starling --replicas=2"
       )
     }
   }

@@ -28,14 +28,14 @@ struct SilentPeers {
       return Finding(
         .peerDegraded, object,
         "\(count - silent.count) of \(count) peers answered, and traffic is not affected; \(evidence)",
-        arguments: [cause.rawValue])
+        facts: Facts(silence: cause))
     }
     let summary = count == 1 ? "it did not answer" : "none of its \(count) peers answered"
     let doubt =
       isAskerAlone ? ["no other cluster answered, so the asked one may be cut off"] : []
     return Finding(
       .peerUnreachable, object, ([summary, evidence] + doubt + effects).joined(separator: "; "),
-      arguments: [cause.rawValue])
+      facts: Facts(silence: cause))
   }
 
   private var isAskerAlone: Bool { Set(answering.map(\.cluster)).count == 1 }

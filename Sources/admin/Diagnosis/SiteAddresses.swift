@@ -3,7 +3,7 @@ internal import Slices
 
 /// Compares the addresses that a cluster publishes with those that it has, and with those from which others hear it.
 struct SiteAddresses {
-  /// The reason why other clusters may not reach an address. It selects the cure, as the first argument of a finding.
+  /// The reason why other clusters may not reach an address. It selects the cure.
   enum Fault: String {
     case loopback, linkLocal
     /// The host does not have it, and its packets come from another address.
@@ -23,18 +23,19 @@ struct SiteAddresses {
       }
     }
 
+    /// - Parameter port: words such as `port 7900`.
     func advice(port: String) -> String {
       switch self {
       case .loopback, .linkLocal:
         "Set `gateway.advertise` to an address that other clusters reach, or remove it and `gateway.listen`."
       case .stale:
         "Correct `gateway.advertise`, or remove it so that the peer publishes the host's addresses. "
-          + "If a router has that address, let it forward UDP port \(port)."
+          + "If a router has that address, let it forward UDP \(port)."
       case .behindNAT:
         "Allow outgoing UDP. If the other side is behind NAT too, add a member with a public address to the slice, "
-          + "or forward UDP port \(port) and set `gateway.advertise` to the outer address."
+          + "or forward UDP \(port) and set `gateway.advertise` to the outer address."
       case .unshared:
-        "If the clusters share this private network, allow UDP to port \(port). "
+        "If the clusters share this private network, allow UDP to \(port). "
           + "Otherwise forward that port, and advertise the outer address."
       }
     }

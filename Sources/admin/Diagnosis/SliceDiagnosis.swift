@@ -13,7 +13,7 @@ public enum SliceDiagnosis {
         out.append(
           Finding(
             .clusterNotJoined, "slice/\(slice.name)", "no peer of this member has joined",
-            arguments: [slice.name]
+            facts: Facts(slice: slice.name)
           )
           .attributed(to: member.cluster))
       }
@@ -21,7 +21,8 @@ public enum SliceDiagnosis {
         .invalidSection, .addressConflict, .namespaceConflict, .invalidLink,
       ]
       out += slice.problems.filter { broken.contains($0.reason) }.map {
-        Finding(.sliceInvalid, $0.path, $0.message, arguments: [slice.name]).attributed(to: "")
+        Finding(.sliceInvalid, $0.path, $0.message, facts: Facts(slice: slice.name)).attributed(
+          to: "")
       }
     }
     return out.bounded
@@ -29,24 +30,27 @@ public enum SliceDiagnosis {
 
   /// Returns the attributed findings of the asked peer's spreads. All members compute them alike.
   public static func spreads(_ statuses: [SpreadStatus]) -> [Finding] {
-    statuses.filter(\.isStuck).map { status in
+    statuses.flatMap { status -> [Finding] in
       let name = "\(status.spread.deployment)"
-      return Finding(.spreadShort, "spread/\(name)", status.message, arguments: [name]).attributed(
-        to: "")
+      func finding(_ code: FindingCode, _ message: String) -> Finding {
+        Finding(code, "spread/\(name)", message, facts: Facts(deployment: name)).attributed(to: "")
+      }
+      if status.isStuck { return [finding(.spreadShort, status.message)] }
+      return status.hindered.map {
+        finding(.spreadLimited, "\($0.member.cluster): \($0.text). \($0.cure)")
+      }
     }.bounded
   }
 
   /// Returns the findings of one cluster's memberships and exports.
   public static func own(
-    _ view: ClustersetView, cluster: String, refusals: [ServiceExportReconciler.Refusal]
+    _ view: ClustersetView, cluster: String, refusals: [ServiceExportReconciler.Refusal],
+    services: ClusterServices? = nil
   ) -> [Finding] {
-    var out = refusals.map { finding($0, view, cluster) }
+    let namespaces = NamespaceDiagnosis(view: view, cluster: cluster, services: services)
+    var out = refusals.map(namespaces.finding) + namespaces.labels
+    if services != nil { out += NameLimits(view: view, cluster: cluster).findings }
     for slice in view.slices(of: cluster) {
-      // A slice of all namespaces expects no particular one.
-      for namespace in slice.member(cluster)?.unlabelled ?? []
-      where namespace != SliceMember.everyNamespace {
-        out.append(unlabelled(namespace, slice))
-      }
       if let member = slice.member(cluster), member.block != nil, member.gateways.isEmpty,
         !slice.neighbours(of: cluster).isEmpty
       {
@@ -60,7 +64,7 @@ public enum SliceDiagnosis {
           Finding(
             .sliceNotServed, "slice/\(slice.name)",
             "access rules select too many endpoints of \(exporter); calls to the rest have no rule",
-            arguments: [slice.name]))
+            facts: Facts(slice: slice.name)))
       }
       if let cidr = slice.network?.cidr,
         let ranges = view.clusters[cluster]?.info?.ranges,
@@ -69,7 +73,7 @@ public enum SliceDiagnosis {
         out.append(
           Finding(
             .rangeOverlap, "slice/\(slice.name)",
-            "\(cidr) overlaps \(overlap)", arguments: [slice.name]))
+            "\(cidr) overlaps \(overlap)", facts: Facts(slice: slice.name)))
       }
       for problem in slice.problems
       where problem.path.hasPrefix("slice/\(slice.name)/export/\(cluster)/") {
@@ -95,35 +99,24 @@ public enum SliceDiagnosis {
     return out
   }
 
-  private static func unlabelled(_ namespace: String, _ slice: SliceView) -> Finding {
-    Finding(
-      .namespaceUnlabelled, "namespace/\(namespace)", "it takes no part in slice \(slice.name)",
-      arguments: [namespace, slice.name])
+  /// Returns the attributed findings about the clusters that may sign slices.
+  public static func signers(_ clusters: [SigningCluster]) -> [Finding] {
+    clusters.filter { !$0.declaresSlices }.map {
+      Finding(
+        .olderSigner, "cluster/\($0.name)",
+        "its release deletes a slice with its Slice object, even if others declare or have changed it"
+      ).attributed(to: $0.name)
+    }.bounded
   }
 
-  private static func finding(
-    _ refusal: ServiceExportReconciler.Refusal, _ view: ClustersetView, _ cluster: String
-  ) -> Finding {
-    let (object, namespace) = ("service/\(refusal.service)", refusal.service.namespace)
-    if let labels = view.clusters[cluster]?.namespaces?.slices,
-      let wanted = view.slices(of: cluster).first(where: {
-        $0.member(cluster)?.includes(namespace: namespace) == true
-      }), labels[namespace] != wanted.name
-    {
-      return unlabelled(namespace, wanted)
+  /// Returns the attributed findings about concurrent edits and suspicious keys.
+  public static func history(
+    conflicts: [(path: String, values: Int)], alarms: [(grant: String, description: String)]
+  ) -> [Finding] {
+    let edits = conflicts.map {
+      Finding(.editConflict, $0.path, "it has \($0.values) concurrent values")
     }
-    let slice = view.slices[refusal.slice]
-    let present = slice?.member(cluster)?.namespaces ?? []
-    // With a problem, the manifest may list more namespaces than are in force, and the cure would drop them.
-    guard let slice, slice.member(cluster) != nil,
-      !slice.problems.contains(where: { $0.path.hasSuffix("/member/\(cluster)") }),
-      !present.contains(namespace), present != [SliceMember.everyNamespace]
-    else {
-      return Finding(.exportRefused, object, refusal.reason, slice: slice?.name)
-    }
-    return Finding(
-      .namespaceNotInSlice, object,
-      "slice \(slice.name) does not include this cluster's namespace \(namespace)",
-      slice: slice.name, arguments: [slice.name] + present + [namespace])
+    let keys = alarms.map { Finding(.trustAlarm, "grant/\($0.grant)", $0.description) }
+    return (edits + keys).bounded.map { $0.attributed(to: "") }
   }
 }

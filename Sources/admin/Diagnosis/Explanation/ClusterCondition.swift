@@ -43,7 +43,7 @@ public struct ClusterCondition: Sendable {
   public var isConfirmed = true
   /// The reason why the name server does not answer yet.
   public var namingProblem: String?
-  /// Problems of this cluster's hosts.
+  /// Problems of this cluster's hosts and objects.
   public var findings: [Finding] = []
   /// The chains of this host's firewall that drop the connections of the service in question.
   public var obstacles: [Finding] = []
@@ -60,6 +60,14 @@ public struct ClusterCondition: Sendable {
 
   public init(cluster: String, zones: [String], view: ClustersetView) {
     (self.cluster, self.zones, self.view) = (cluster, zones, view)
+  }
+
+  /// Returns the operator's warnings about the Service or the import of a service.
+  func warnings(about service: ServiceName) -> [Finding] {
+    findings.filter {
+      ["service/\(service)", "serviceimport/\(service)"].contains($0.object)
+        && $0.facts?.origin == .event
+    }
   }
 
   /// Returns the clusters that can be reached in a slice; none before the controller's first pass.

@@ -11,6 +11,10 @@ public struct ClusterServices: Sendable {
     public var isImported: Bool
     /// Whether the namespace has the label `starling.dev/span: "false"`.
     public var isExcluded: Bool
+    /// Whether a label of the namespace forbids a stand-in of this name.
+    var isOptedOut = false
+    /// The tool that deploys the Service.
+    var tool: GitOpsTool?
 
     public init(_ holder: Holder, isImported: Bool = true, isExcluded: Bool = false) {
       (self.holder, self.isImported, self.isExcluded) = (holder, isImported, isExcluded)
@@ -33,6 +37,8 @@ public struct ClusterServices: Sendable {
   /// The cluster's domain, if it is known.
   let domain: String?
   public let entry: @Sendable (ServiceName) -> Entry
+  /// Returns the tool that deploys a namespace.
+  private(set) var tool: @Sendable (String) -> GitOpsTool? = { _ in nil }
 
   public init(domain: String? = nil, entry: @escaping @Sendable (ServiceName) -> Entry) {
     (self.domain, self.entry) = (domain, entry)
@@ -50,9 +56,13 @@ public struct ClusterServices: Sendable {
         return .own(isExported: has(.serviceExports), span: service.annotations[Self.spanKey])
       }
       let namespace = objects[ObjectID(.namespaces, ObjectKey(name: name.namespace))]
-      return Entry(
+      var entry = Entry(
         holder ?? .missing, isImported: has(.serviceImports),
         isExcluded: namespace?.labels[Self.spanKey] == "false")
+      entry.tool = objects[ObjectID(.services, key)].flatMap(GitOpsTool.init)
+      entry.isOptedOut = namespace?.labels[ObjectNames.standInWish + name.name] == "false"
+      return entry
     }
+    tool = { objects[ObjectID(.namespaces, ObjectKey(name: $0))].flatMap(GitOpsTool.init) }
   }
 }

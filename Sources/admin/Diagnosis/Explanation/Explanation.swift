@@ -102,6 +102,10 @@ public struct Explanation: Hashable, Sendable {
       for found in member.unlabelled
       where namespace == nil || found == namespace || found == SliceMember.everyNamespace {
         let name = namespace ?? found
+        // A slice of all namespaces has no claim on one whose label names another slice.
+        if name != found, local.view.clusters[member.cluster]?.namespaces?.slices[name] != nil {
+          continue
+        }
         // Callers in other namespaces reach the service of another cluster all the same.
         let isNeeded =
           namespace == nil || found == SliceMember.everyNamespace
@@ -110,9 +114,17 @@ public struct Explanation: Hashable, Sendable {
           member.cluster == local.cluster && isNeeded ? .failed : .warning,
           "namespace \(name) of \(member.cluster) takes part",
           "it lacks the label \(NamespaceLabels.name)=\(slice.name)",
-          fix: "In \(member.cluster): \(NamespaceLabels.command(name, in: slice.name))")
+          fix: "In \(member.cluster): "
+            + Self.lasting(
+              NamespaceLabels.command(name, in: slice.name),
+              under: member.cluster == local.cluster ? local.services?.tool(name) : nil))
       }
     }
+  }
+
+  /// Returns a command that edits an object, with a caution if a tool deploys that object.
+  static func lasting(_ command: String, under tool: GitOpsTool?) -> String {
+    tool.map { "\($0.name) deploys the object, so make this change in Git: \(command)" } ?? command
   }
 
   /// Adds a step for each chosen tunnel. A dead tunnel is a warning while another one reaches the same cluster.
@@ -151,13 +163,13 @@ public struct Explanation: Hashable, Sendable {
       .first { $0.replica == tunnel.replica }?.endpoints
     let addresses = SiteAddresses((published ?? []).map(\.description))
     let check =
-      if tunnel.lastError?.contains("certificate") == true {
+      if tunnel.certificateError != nil {
         "Packets pass, but a certificate is refused. Check both clocks. A cluster that was rebuilt needs `starling replace`."
       } else if addresses.list.isEmpty {
         "Check that \(tunnel.cluster) runs a gateway; it has published no address for this tunnel."
       } else if let fault = addresses.fault {
         "Gateway \(tunnel.replica) of \(tunnel.cluster) is at \(addresses.list). "
-          + fault.advice(port: "\(published?.first?.port ?? 0)")
+          + fault.advice(port: "port \(published?.first?.port ?? 0)")
       } else {
         "Check that gateway \(tunnel.replica) of \(tunnel.cluster) runs, and allow UDP to \(addresses.list)."
       }

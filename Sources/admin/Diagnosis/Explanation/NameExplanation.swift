@@ -36,11 +36,18 @@ extension Explanation {
       known == nil ? OrdinaryName(name, domain: local.services?.domain) : known?.ordinary
     if let known, let ordinary {
       explain(ordinary, of: known, local)
+      for found in local.warnings(about: ordinary.service)
+      where !(found.isNotSpanning && endsAtLocalService) {
+        add(
+          .warning, "the Service serves all of its clients", found.message,
+          fix: "See \(found.code) in docs/events.md.")
+      }
     } else if let known, known.copy == nil, Self.isMisspelled(name, of: known, local) {
       add(
         .failed, title, "the name server has no such name for \(known.service.service)",
         fix: Self.advice(for: known.service.service, local))
     }
+    if let known, ordinary == nil, labels.contains("svc") { explainOwner(of: known, local) }
     let service =
       known?.service.service ?? ordinary?.service
       ?? ServiceName(namespace: labels[1], name: labels[0])
@@ -63,6 +70,25 @@ extension Explanation {
         .failed, title, "it is in no zone of this ClusterSet",
         fix: Self.advice(for: service, local))
     }
+  }
+
+  /// Adds a step if another slice has the service's namespace in this Kubernetes cluster, and so its names below `svc`.
+  private mutating func explainOwner(of known: ResolvedService, _ local: ClusterCondition) {
+    let service = known.service.service
+    let owners = local.view.slices(of: local.cluster).filter {
+      $0.isActive(local.cluster)
+        && $0.member(local.cluster)?.includes(namespace: service.namespace) == true
+    }
+    guard local.services != nil, let owner = owners.first,
+      owners.allSatisfy({ $0.service(service) == nil })
+    else { return }
+    let other = local.zones.first { $0 != NameRules.clustersetZone }.map {
+      " Or use \(service.name).\(service.namespace).\(known.slice.name).\($0)."
+    }
+    add(
+      .failed, "slice \(known.slice.name) answers for the name",
+      "namespace \(service.namespace) belongs to slice \(owner.name) in this cluster",
+      fix: "Let slice \(known.slice.name) list the namespace for this cluster.\(other ?? "")")
   }
 
   private static func advice(for service: ServiceName, _ local: ClusterCondition) -> String {
@@ -112,15 +138,27 @@ extension Explanation {
         .warning, "this host's firewall lets the service's connections pass", finding.message,
         fix: finding.attributed(to: local.cluster).command)
     }
+    if let slice = local.view.clusters[local.cluster]?.namespaces?.slices[service.namespace],
+      local.view.slices[slice] == nil
+    {
+      add(
+        .warning, "the slice of namespace \(service.namespace) exists",
+        "its label names \(slice), which does not",
+        fix: Cure(code: .sliceMissing, cluster: local.cluster, facts: Facts()).advice)
+    }
     for problem in local.inputProblems.prefix(16) {
       add(.warning, "the services file is valid", problem, fix: "Correct the file.")
     }
     for refusal in local.refusals where refusal.service == service {
+      let namespaces = NamespaceDiagnosis(
+        view: local.view, cluster: local.cluster, services: local.services)
+      let lookup =
+        refusal.slice.isEmpty
+        ? "kubectl -n \(service.namespace) describe serviceexport \(service.name)"
+        : "See: starling describe slice \(refusal.slice)"
       add(
         .failed, "this cluster exports the service", refusal.reason,
-        fix: refusal.slice.isEmpty
-          ? "kubectl -n \(service.namespace) describe serviceexport \(service.name)"
-          : "See: starling describe slice \(refusal.slice)")
+        fix: namespaces.finding(refusal).facts?.refusal?.advice ?? lookup)
     }
   }
 
@@ -157,9 +195,12 @@ extension Explanation {
       explain(export, slice, local, missing: works ? .warning : .failed)
     }
     explainAccess(to: imported, at: selection.clusters, in: slice, from: local.cluster)
+    // The traffic policy's shares are not those of such a Service.
+    if works, endsAtLocalService { return explainOwnEndpoints(of: imported, local) }
+    let clients = local.warnings(about: service).isEmpty ? "" : "for Pods of the slice: "
     let detail =
       works
-      ? selection.summary.joined(separator: "; ")
+      ? clients + selection.summary.joined(separator: "; ")
         + (selection.keptLast ? ", although no exporter can be reached" : "")
       : "no cluster qualifies"
     add(
@@ -167,6 +208,17 @@ extension Explanation {
       fix:
         "At least one cluster has to pass all steps above, and to be in the service's traffic policy."
     )
+  }
+
+  /// Adds the last step for a Service that cannot count on other clusters. Only an export shows its endpoints.
+  private mutating func explainOwnEndpoints(of service: ServiceImport, _ local: ClusterCondition) {
+    guard let export = service.export(of: local.cluster) else { return }
+    let ready = export.endpoints.count(where: \.ready)
+    let mayBorrowSome = local.warnings(about: service.service).contains(where: \.isNotSpanning)
+    add(
+      ready > 0 ? .passed : mayBorrowSome ? .warning : .failed,
+      "the Service has endpoints of its own", "\(ready) ready",
+      fix: "Start a Pod in \(local.cluster), or use \(service.service.clustersetName).")
   }
 
   /// Adds the steps for the name of one cluster's copy, which ignores drains and traffic policies.

@@ -1,4 +1,5 @@
 internal import Base
+internal import Kubernetes
 internal import Slices
 
 /// The name that Kubernetes gives a Service or one of its Pods: `web.shop.svc.cluster.local`, `web.shop.svc` or `web.shop`.
@@ -26,12 +27,24 @@ extension ServiceName {
   var clustersetName: String { "\(name).\(namespace).svc.\(NameRules.clustersetZone)" }
 }
 
+extension Finding {
+  /// Whether it is the operator's warning that a Service lacks endpoints of other clusters.
+  var isNotSpanning: Bool { code == "NotSpanning" }
+}
+
 extension Explanation {
+  private static let ordinaryTitle = "the ordinary name leads to the slice"
+
+  /// Whether the question is about an ordinary name whose Service does not get all endpoints of the slice.
+  var endsAtLocalService: Bool {
+    steps.contains { $0.title == Self.ordinaryTitle && $0.outcome != .passed }
+  }
+
   /// Adds the step from an ordinary name to the service of a slice.
   mutating func explain(_ name: OrdinaryName, of known: ResolvedService, _ local: ClusterCondition)
   {
     let (service, slice) = (name.service, known.slice)
-    let title = "the ordinary name leads to the slice"
+    let title = Self.ordinaryTitle
     let other = "Or use \(name.standardName)."
     guard let services = local.services else {
       return add(
@@ -39,10 +52,11 @@ extension Explanation {
         fix: "Use \(name.standardName).")
     }
     let turnOn = "Set dns.ordinaryNames: starling edit slice \(slice.name). \(other)"
-    let annotate =
-      "kubectl -n \(service.namespace) annotate --overwrite service \(service.name) \(ClusterServices.spanKey)=true"
-    let isLocal = "the Service \(service) has only this cluster's endpoints"
     let entry = services.entry(service)
+    let annotate = Self.lasting(
+      "kubectl -n \(service.namespace) annotate --overwrite service \(service.name) \(ClusterServices.spanKey)=true",
+      under: entry.tool)
+    let isLocal = "the Service \(service) has only this cluster's endpoints"
     switch entry.holder {
     case .alias: add(.passed, title, "it is an alias of \(name.standardName)")
     case .standIn: add(.passed, title, "the Service \(service) is a stand-in for the import")
@@ -54,11 +68,19 @@ extension Explanation {
       add(
         entry.holder == .missing ? .failed : .warning, title,
         "the namespace has the label \(ClusterServices.spanKey)=false",
-        fix: "kubectl label namespace \(service.namespace) \(ClusterServices.spanKey)-")
+        fix: Self.lasting(
+          "kubectl label namespace \(service.namespace) \(ClusterServices.spanKey)-",
+          under: services.tool(service.namespace)))
+    case .missing where entry.isOptedOut:
+      add(
+        .failed, title,
+        "the namespace has the label \(ObjectNames.standInWish)\(service.name)=false",
+        fix: "Create your own Service, or remove the label. \(other)")
     case .missing where slice.dns.ordinaryNames || slice.dns.clusterLocal:
       add(
         .failed, title, "the peer has not created the Service \(service)",
-        fix: "kubectl -n \(service.namespace) describe serviceimport \(service.name)")
+        fix: "It may leave the name to its owner: see docs/ordinary-names.md, and "
+          + "kubectl -n \(service.namespace) describe serviceimport \(service.name)")
     case .missing: add(.failed, title, "this cluster has no Service \(service)", fix: turnOn)
     case .own where !slice.dns.ordinaryNames:
       add(.warning, title, "\(isLocal), because the slice does not span Services", fix: turnOn)
@@ -67,7 +89,11 @@ extension Explanation {
         .warning, title, "\(isLocal), because its namespace does not take part",
         fix: Self.joinAdvice(service.namespace, slice))
     case .own(isExported: true, span: nil), .own(_, span: "true"):
-      add(.passed, title, "the Service \(service) also gets the endpoints of other clusters")
+      if let found = local.warnings(about: service).first(where: \.isNotSpanning) {
+        add(.warning, title, found.message, fix: "Correct that. \(other)")
+      } else {
+        add(.passed, title, "the Service \(service) also gets the endpoints of other clusters")
+      }
     case .own(_, let span?):
       add(.warning, title, "\(isLocal), because its annotation says \"\(span)\"", fix: annotate)
     case .own: add(.warning, title, "\(isLocal), because it is not exported", fix: annotate)

@@ -11,7 +11,7 @@ public struct HostPaths: Sendable {
     var range: IPPrefix
     var device: String
     /// The host's own address on it.
-    var source: String?
+    var source: IPAddress?
 
     /// Reads the output of `ip -j route`.
     public static func all(in listing: JSON, family: IPAddress.Family) -> [Route] {
@@ -21,7 +21,8 @@ public struct HostPaths: Sendable {
         guard let range = IPPrefix(text) ?? IPPrefix("\(text)/\(family.bits)"),
           let device = route["dev"]?.string
         else { return nil }
-        return Route(range: range, device: device, source: route["prefsrc"]?.string)
+        return Route(
+          range: range, device: device, source: route["prefsrc"]?.string.flatMap { IPAddress($0) })
       }
     }
   }
@@ -104,7 +105,7 @@ public struct HostPaths: Sendable {
       return Finding(
         .noRouteBack, "service/\(port.service)",
         "\(server.endpoint) answers this host, but no address of \(cidr)",
-        arguments: ["\(cidr)", route(to: server.endpoint.address)?.source ?? "HOST"])
+        facts: Facts(range: cidr, router: route(to: server.endpoint.address)?.source))
     }
     return obstacles(from: cidr, to: server, port).first.map {
       Self.finding($0, "has a rule or policy that can drop connections to \(server.endpoint)")
@@ -116,7 +117,7 @@ public struct HostPaths: Sendable {
     return Finding(
       isForwarded ? .firewallDropsForwarding : .firewallDropsConnections, "chain/\(chain.path[2])",
       "the chain \(chain) \(text)",
-      arguments: chain.path + (isForwarded ? [] : [obstacle.hook.rawValue]))
+      facts: Facts(chain: chain, hook: obstacle.hook))
   }
 
   private func route(to address: IPAddress) -> Route? {

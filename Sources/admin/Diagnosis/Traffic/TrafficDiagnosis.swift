@@ -110,7 +110,7 @@ public struct TrafficDiagnosis: Sendable {
     func finding(_ side: TrafficSide, _ evidence: String) -> Finding {
       Finding(
         .exportUnreachable, "service/\(test.service)", "\(fact); \(evidence)",
-        arguments: [side.rawValue])
+        facts: Facts(side: side))
     }
     guard others.isEmpty else {
       let evidence = "it answers \(others.joined(separator: ", "))"
@@ -124,7 +124,7 @@ public struct TrafficDiagnosis: Sendable {
   }
 }
 
-/// The side of a failed connection that the evidence points to. It selects the cure, as the argument of a finding.
+/// The side of a failed connection that the evidence points to. It selects the cure.
 enum TrafficSide: String {
   case client, exporter, pods
 

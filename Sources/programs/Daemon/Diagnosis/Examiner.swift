@@ -33,8 +33,6 @@ struct Examiner: Sendable {
   private static let listedContacts = 256
   /// The time without changes after which digests have to be equal.
   private static let settlingTime: Duration = .seconds(15)
-  /// The smallest MTU of IPv6, with the tunnel's header.
-  private static let smallestPath = 1312
 
   var cluster: String { engine.identity.cluster }
   var tunnels: [TunnelStatus] { platform?.gatewayStatuses.flatMap(\.tunnels) ?? [] }
@@ -71,14 +69,16 @@ struct Examiner: Sendable {
     out.gatewayPort =
       (platform?.hostSlices == nil ? published.first : nil) ?? configuration.gateway.listen?.port
       ?? 0
-    for (code, cluster) in await paths + tunnelFailures(view) { out.fail(code, to: cluster) }
+    for (code, cluster) in await paths + gateways.failures(of: cluster, in: view) {
+      out.fail(code, to: cluster)
+    }
     let found = await own
     out.findings =
       found + (traffic?.obstacles() ?? []).filter { !found.contains(where: $0.isAlike) }
     describeGateways(in: &out, view)
-    out.silentGateways = silentGateways
+    out.silentGateways = gateways.silentGateways
     await describeContacts(in: &out)
-    out.pod = (platform as? KubernetesPlatform)?.peerPods?.own.name
+    out.pod = platform?.peerPods?.own.name
     let digests = try? await engine.read { peer in
       Dictionary(peer.state.scopes.map { ("\($0)", peer.state.digest($0).description) }) { $1 }
     }
@@ -92,15 +92,14 @@ struct Examiner: Sendable {
   func findings(isThorough: Bool) async -> [Finding] {
     guard let platform else { return await process() }
     async let host = platform.findings(isThorough: isThorough)
-    async let names = nameServer()
+    async let own = process()
     let slices = SliceDiagnosis.own(
-      await view(), cluster: cluster, refusals: await platform.refusals())
-    var all = await process() + gateways(platform) + host + names + slices
+      await view(), cluster: cluster, refusals: await platform.refusals(),
+      services: await platform.objects().map { ClusterServices($0) })
+    var all = await own + gateways.findings(now: SystemClock.now.wallMilliseconds) + host + slices
     all += await redundancy()
     // An admin can route an address to the peers' Service without a load balancer.
-    if let index = all.firstIndex(where: {
-      $0.code == FindingCode.loadBalancerPending.rawValue && $0.arguments.last == "starling"
-    }), await isReachedByOtherClusters() {
+    if let index = all.firstIndex(where: \.isAboutPeersBalancer), await isReachedByOtherClusters() {
       all.remove(at: index)
     }
     return all.withoutConsequences
@@ -108,10 +107,9 @@ struct Examiner: Sendable {
 
   /// Returns the findings about this cluster's redundancy. It sends no request.
   func redundancy() async -> [Finding] {
-    guard let platform = platform as? KubernetesPlatform,
-      let admitted = await peerCounts()[cluster]?.admitted
+    guard let admitted = await peerCounts()[cluster]?.admitted,
+      var diagnosis = await platform?.redundancy(admitted: admitted)
     else { return [] }
-    var diagnosis = await platform.redundancy(admitted: admitted)
     diagnosis.stateCopyProblem = stateCopyProblem()
     return diagnosis.findings
   }
@@ -159,37 +157,26 @@ struct Examiner: Sendable {
     (report.lastHeard, report.heardAt, report.relays) = (contacts?.0, contacts?.1, contacts?.2)
   }
 
-  private var silentGateways: [String: [String]] {
-    Dictionary(grouping: tunnels, by: \.cluster).compactMapValues { all in
-      let answering = Set(all.filter { $0.state == .established }.map(\.replica))
-      let silent = Set(all.map(\.replica)).subtracting(answering)
-      return answering.isEmpty || silent.isEmpty ? nil : silent.sorted()
-    }
-  }
-
   private func inputChains() async -> [String] {
     platform?.hostSlices == nil ? [] : await HostFirewall().input.flatMap(\.path)
   }
 
   private func process() async -> [Finding] {
-    var out: [Finding] = []
-    let (peer, volume) = ("peer/\(engine.nodeID.short)", "option/dataDir")
-    if let twin = try? await engine.read({ $0.membership.addressesOfTwin(now: SystemClock.instant) }
-    ) {
-      out.append(
-        Finding(
-          .duplicateIdentity, peer,
-          "another process has its key, at \(twin.joined(separator: ", "))"))
+    var out = PeerDiagnosis(node: engine.nodeID.short, dataDirectory: configuration.dataDir)
+    out.twin = try? await engine.read { $0.membership.addressesOfTwin(now: SystemClock.instant) }
+    out.storageProblem = await engine.storageProblem().map { "\($0)" }
+    let volume = try? FileManager.default.attributesOfFileSystem(forPath: configuration.dataDir)
+    out.freeBytes = (volume?[.systemFreeSize] as? NSNumber)?.uint64Value
+    let servers = nameServers
+    let results = await servers.indices.concurrentMap { await Prober().zone(at: [servers[$0]]) }
+    out.silentNameServers = zip(servers, results).filter { $1.outcome == .failed }.map {
+      (
+        $0, $1.detail,
+        configuration.platform == .standalone && platform?.dns.isWaiting(for: $0) == true
+      )
     }
-    let free = (try? FileManager.default.attributesOfFileSystem(forPath: configuration.dataDir))?[
-      .systemFreeSize]
-    if let problem = await engine.storageProblem() {
-      out.append(Finding(.storageFailing, volume, "\(problem)"))
-    } else if let free = (free as? NSNumber)?.uint64Value, free < 64 << 20 {
-      out.append(
-        Finding(.storageLow, volume, "\(configuration.dataDir) has \(free >> 20) MiB left"))
-    }
-    return out
+    if !out.silentNameServers.isEmpty { out.inputChains = await inputChains() }
+    return out.findings
   }
 
   /// The addresses at which this host reaches its own name server.
@@ -200,62 +187,11 @@ struct Examiner: Sendable {
     }
   }
 
-  private func nameServer() async -> [Finding] {
-    await nameServers.concurrentMap { server -> Finding? in
-      let result = await Prober().zone(at: [server])
-      guard result.outcome == .failed else { return nil }
-      if (platform as? StandalonePlatform)?.dns.isWaiting(for: server) == true {
-        return Finding(.addressMissing, "address/\(server.address)", "the name server waits for it")
-      }
-      return Finding(
-        .nameServerSilent, "port/\(server.port)", result.detail,
-        arguments: await ["udp", "\(server.port)"] + inputChains())
-    }.compactMap { $0 }
-  }
-
-  private func gateways(_ platform: any Platform) -> [Finding] {
-    let home = (platform as? KubernetesPlatform).map { [$0.namespace] } ?? []
-    var out = platform.lostGateways.map {
-      Finding(.gatewayDegraded, "gateway", $0, arguments: home)
-    }
-    if let problem = platform.gatewayProblem {
-      out.append(Finding(.gatewayDown, "gateway", problem, arguments: home))
-    }
-    out += platform.failedSlices.map {
-      Finding(.sliceNotServed, "slice/\($0.key)", $0.value, arguments: [$0.key])
-    }
-    let now = Int64(SystemClock.now.wallMilliseconds / 1000)
-    for tunnel in tunnels {
-      let object = "tunnel/\(tunnel.slice)/\(tunnel.cluster)"
-      if let expiry = tunnel.localCertificateExpiry, expiry < now {
-        out.append(Finding(.certificateInvalid, object, "this cluster's certificate has expired"))
-      } else if tunnel.state != .established, let error = tunnel.lastError,
-        error.contains("certificate")
-      {
-        out.append(Finding(.certificateInvalid, object, error))
-      }
-    }
-    return out
-  }
-
-  /// Gateways probe their tunnels and the path MTU all the time.
-  private func tunnelFailures(_ view: ClustersetView) -> [(FindingCode, String)] {
-    var out: [(FindingCode, String)] = []
-    for (key, all) in Dictionary(grouping: tunnels, by: { [$0.slice, $0.cluster] }) {
-      let (slice, other) = (view.slices[key[0]], key[1])
-      let up = all.filter { $0.state == .established }
-      let isDirect =
-        slice?.neighbours(of: cluster).contains { $0.cluster == other } == true
-
-        && ![cluster, other].allSatisfy { slice?.member($0)?.gatewaySettings.type == .relay }
-      if up.isEmpty {
-        out.append((.tunnelDown, other))
-      } else if isDirect, up.allSatisfy({ $0.stream != nil || $0.relay != nil }) {
-        out.append((.tunnelDetour, other))
-      } else if up.contains(where: { $0.pathSize ?? .max < Self.smallestPath }) {
-        out.append((.pathMTULow, other))
-      }
-    }
+  private var gateways: GatewayDiagnosis {
+    var out = GatewayDiagnosis(tunnels: tunnels)
+    guard let platform else { return out }
+    (out.namespace, out.failedSlices) = (platform.home?.namespace, platform.failedSlices)
+    (out.problem, out.lost) = (platform.gatewayProblem, platform.lostGateways)
     return out
   }
 

@@ -167,13 +167,12 @@ final class Fleet: Sendable {
     )
     let state = try? await engine.read { peer in
       // Peers settle the conflicts of their own registers.
-      let edits = peer.state.conflicts().filter { $0.scope == .clusterset }.map {
-        Finding(.editConflict, $0.path, "it has \($0.values.count) concurrent values")
-      }
-      let alarms = peer.state.alarms.map {
-        Finding(.trustAlarm, "grant/\($0.subject.short)", $0.description)
-      }
-      return (edits + alarms).bounded.map { $0.attributed(to: "") }
+      SliceDiagnosis.history(
+        conflicts: peer.state.conflicts().filter { $0.scope == .clusterset }.map {
+          ($0.path, $0.values.count)
+        },
+        alarms: peer.state.alarms.map { ($0.subject.short, $0.description) })
+        + SliceDiagnosis.signers(SigningCluster.all(in: peer.state))
     }
     let slices =
       SliceDiagnosis.common(view) + SliceDiagnosis.spreads(examiner.platform?.spreads ?? [])

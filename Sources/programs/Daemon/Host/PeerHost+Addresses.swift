@@ -21,7 +21,7 @@ extension PeerHost {
         joined.engine.advertise(ifNew: addresses.value, logger: logger)
       }
       guard let platform = joined.platform else { continue }
-      (platform as? StandalonePlatform)?.followAddresses()
+      platform.followAddresses()
       platform.passes.names.refresh(tunnels: platform.gatewayStatuses.flatMap(\.tunnels))
     }
   }

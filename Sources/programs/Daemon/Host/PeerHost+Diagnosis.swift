@@ -11,8 +11,8 @@ internal import PeerIO
 extension PeerHost {
   public func diagnose(_ request: APIDiagnosisRequest) async throws -> any Encodable & Sendable {
     if request == .doctor, case let status = try await status(), status.phase != .joined {
-      let finding = Finding(.notJoined, "peer/\(key.nodeID.short)", status.detail)
-      return DoctorReport(peers: 1, answered: 1, findings: [finding.attributed(to: status.cluster)])
+      return PeerDiagnosis.notJoined(
+        node: key.nodeID.short, cluster: status.cluster, reason: status.detail)
     }
     return await (try fleet()).diagnose(request)
   }

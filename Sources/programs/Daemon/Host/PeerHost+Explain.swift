@@ -2,7 +2,6 @@ public import API
 internal import Base
 internal import Diagnosis
 internal import DiagnosisIO
-internal import KubernetesIO
 internal import Peer
 internal import PeerIO
 internal import Replication
@@ -58,7 +57,7 @@ extension PeerHost {
     out.isConfirmed = try await examiner.engine.read { $0.isConfirmed }
     guard let platform = examiner.platform else { return out }
     out.namingProblem = platform.namingProblem
-    if let objects = await (platform as? KubernetesPlatform)?.connection.watch.objects {
+    if let objects = await platform.objects() {
       out.services = ClusterServices(objects, domain: SystemResolver.setup.clusterDomain)
     }
     (out.inputProblems, out.refusals) = (platform.inputProblems, await platform.refusals())

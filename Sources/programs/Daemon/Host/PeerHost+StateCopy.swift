@@ -5,9 +5,9 @@ extension PeerHost {
   var stateCopyProblem: APIWarning? { current?.stateVault?.problem }
 
   func startStateVault(_ joined: Joined) -> StateVault? {
-    guard let platform = joined.platform as? KubernetesPlatform else { return nil }
+    guard let home = joined.platform?.home else { return nil }
     let vault = StateVault(
-      configuration, platform.connection.transport, namespace: platform.namespace, logger: logger)
+      configuration, home.transport, namespace: home.namespace, logger: logger)
     vault?.start(joined.engine)
     return vault
   }

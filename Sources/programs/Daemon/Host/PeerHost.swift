@@ -147,7 +147,7 @@ public final class PeerHost: Service, Sendable {
     self.joined.withLock { $0 = joined }
     do {
       joined.platform = try await startPlatform(engine, identity)
-      if isAttended, let host = joined.platform as? StandalonePlatform,
+      if isAttended, configuration.platform == .standalone, let host = joined.platform,
         let error = host.dns.missingAddress
       {
         await host.stop()

@@ -12,7 +12,10 @@ extension KubernetesPlatform {
   var nameServers: [IPEndpoint] { configuration.kubernetes.dnsListen }
   var hostSlices: [NodeSlice]? { nil }
   var serviceBytes: [ServiceBytes] { executor.gatewayHealth.reports.flatMap(\.services) }
+  var home: (transport: APITransport, namespace: String)? { (transport, namespace) }
   private var transport: APITransport { connection.transport }
+
+  func objects() async -> ClusterObjects? { await connection.watch.objects }
 
   func access() async -> (counts: AccessCounts, callers: Callers) {
     let reports = await connection.watch.objects?.all(.nodeNetworks).compactMap {
@@ -22,29 +25,30 @@ extension KubernetesPlatform {
   }
 
   func findings(isThorough: Bool) async -> [Finding] {
-    let (watch, writer) = (connection.watch, connection.writer)
-    let cluster = await watch.objects.map {
+    let objects = await objects()
+    let parts = objects.map {
       ClusterDiagnosis($0, namespace: namespace, advertised: engine.advertised)
     }
-    async let dns = clusterDNS()
-    async let rights = isThorough ? missingRights() : []
-    async let proxies = kubeProxies(isThorough ? cluster?.nodes ?? [] : [])
-    let agents = isThorough ? await agentPods() : []
-    var out = cluster?.findings(now: SystemClock.now.wallMilliseconds, agents: agents) ?? []
-    if !isThorough, await watch.isConnected == false {
-      out.append(Finding(.apiServerUnreachable, "apiserver", "no watch is open"))
-    }
-    for (id, reason) in await writer.refusals {
-      let slice = view?.slices.values.first {
-        $0.member(self.cluster)?.includes(namespace: id.key.namespace) == true
-      }
-      out.append(Finding(.objectRefused, "\(id)", reason, slice: slice?.name))
-    }
-    return await out + dns + rights + proxies
+    async let zone = clusterDNS()
+    async let reviews = isThorough ? accessReviews() : nil
+    async let proxies = kubeProxies(isThorough ? parts?.nodes ?? [] : [])
+    async let deployed =
+      isThorough ? items(.list(.namespaces, labelSelector: ClusterProbes.fluxSelector)) : []
+    let agents =
+      isThorough
+      ? await items(.list(.pods, namespace: namespace, labelSelector: ClusterDiagnosis.agentLabel))
+      : []
+    var single = ObjectDiagnosis(objects, view: view ?? ClustersetView(), cluster: cluster)
+    (single.warnings, single.refusals) = await (executor.warnings, connection.writer.refusals)
+    var probes = ClusterProbes()
+    probes.hasOpenWatch = await connection.watch.isConnected != false
+    (probes.zone, probes.reviews) = await (zone, reviews)
+    (probes.kubeProxies, probes.fluxNamespaces) = await (proxies, deployed)
+    let own = parts?.findings(now: SystemClock.now.wallMilliseconds, agents: agents) ?? []
+    return own + single.findings + probes.findings
   }
 
-  /// Describes the Pods of the peers, the gateways and the standby name server, from the watches alone.
-  func redundancy(admitted: Int) async -> RedundancyDiagnosis {
+  func redundancy(admitted: Int) async -> RedundancyDiagnosis? {
     var out = RedundancyDiagnosis(namespace: namespace, admitted: admitted)
     guard let found = peerPods else { return out }
     func describe(_ pod: K8s.Pod) -> RedundancyDiagnosis.Pod {
@@ -58,47 +62,43 @@ extension KubernetesPlatform {
     return out
   }
 
-  /// The watch keeps too little of a Pod to say whether it is ready. Empty if the API server does not answer in time.
-  private func agentPods() async -> [JSON] {
-    let request = APIRequest.list(
-      .pods, namespace: namespace, labelSelector: ClusterDiagnosis.agentLabel)
+  /// Lists whole objects, of which the watches keep only parts. Empty if the API server does not answer in time.
+  private func items(_ request: APIRequest) async -> [JSON] {
     guard let answer = try? await transport.send(request, timeout: .seconds(2)) else { return [] }
     return (try? JSON(parsing: answer.body, limits: .page))?["items"]?.array ?? []
   }
 
   /// A peer in a Pod has the same resolver as other Pods.
-  private func clusterDNS() async -> [Finding] {
-    guard configuration.kubernetes.kubeconfig == nil, !nameServers.isEmpty else { return [] }
-    let result = await Prober().zone(at: Prober.systemServers)
-    return result.outcome == .passed
-      ? [] : [Finding(.clusterDNSNotForwarding, "zone/clusterset.local", result.detail)]
+  private func clusterDNS() async -> ProbeResult? {
+    guard configuration.kubernetes.kubeconfig == nil, !nameServers.isEmpty else { return nil }
+    return await Prober().zone(at: Prober.systemServers)
   }
 
   /// An open watch outlives the loss of its right, so the peer asks.
-  private func missingRights() async -> [Finding] {
-    let answers = await ClusterDiagnosis.needs.concurrentMap { [transport] type, verb in
+  private func accessReviews() async -> [(right: String, isAllowed: Bool)] {
+    await ClusterDiagnosis.needs.concurrentMap { [transport] type, verb in
       let answer = try? await transport.send(
         .accessReview(verb, type.plural, in: type.group), timeout: .seconds(2))
       return answer.map {
-        (try? JSON(parsing: $0.body))?.at("status", "allowed") == false ? ["\(verb) \(type)"] : []
+        (
+          right: "\(verb) \(type)",
+          isAllowed: (try? JSON(parsing: $0.body))?.at("status", "allowed") != false
+        )
       }
     }.compactMap { $0 }
-    guard !answers.isEmpty else {
-      return [Finding(.apiServerUnreachable, "apiserver", "it does not answer")]
-    }
-    let missing = answers.joined().joined(separator: ", ")
-    return missing.isEmpty
-      ? [] : [Finding(.rightsMissing, "serviceaccount/starling", "it may not \(missing)")]
   }
 
-  /// Some CNIs replace kube-proxy, so a port that is closed on all nodes says nothing.
-  private func kubeProxies(_ nodes: [(name: String, address: IPAddress)]) async -> [Finding] {
+  private func kubeProxies(_ nodes: [(name: String, address: IPAddress)]) async -> [(
+    node: String, contact: Silence.Contact
+  )] {
     let answers = await nodes.shuffled().prefix(256).concurrentMap { node in
-      (name: node.name, problem: await Prober().connect(IPEndpoint(node.address, port: 10256)))
+      (
+        name: node.name,
+        problem: await Prober().connect(IPEndpoint(node.address, port: ClusterProbes.kubeProxyPort))
+      )
     }
-    guard answers.contains(where: { $0.problem == nil }) else { return [] }
-    return answers.filter { $0.problem == .refused }.map {
-      Finding(.kubeProxyDown, "node/\($0.name)", "port 10256 is closed")
+    return answers.map {
+      ($0.name, $0.problem == nil ? .accepted : $0.problem == .refused ? .refused : .noAnswer)
     }
   }
 }

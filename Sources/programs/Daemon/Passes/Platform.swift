@@ -1,6 +1,8 @@
 internal import Base
 internal import Diagnosis
 internal import Host
+internal import Kubernetes
+internal import KubernetesIO
 internal import Operator
 internal import Slices
 internal import TunnelIO
@@ -37,6 +39,16 @@ protocol Platform: Sendable {
   /// Reads the counters of the access filters, and names their sources.
   func access() async -> (counts: AccessCounts, callers: Callers)
 
+  /// The peer's API server and namespace. This and the next three are `nil` outside of Kubernetes.
+  var home: (transport: APITransport, namespace: String)? { get }
+  var peerPods: PeerPods? { get }
+  /// Returns the watched objects, once all types were listed.
+  func objects() async -> ClusterObjects?
+  /// Describes the Pods of the peers, the gateways and the standby name server, from the watches alone.
+  func redundancy(admitted: Int) async -> RedundancyDiagnosis?
+
+  /// Publishes the gateways again if they use the host's addresses, and those have changed.
+  func followAddresses()
   func start() async throws
   func stop() async
 }
@@ -54,6 +66,11 @@ extension Platform {
   var lostGateways: [String] { [] }
   var namingProblem: String? { nil }
   var inputProblems: [String] { [] }
+  var home: (transport: APITransport, namespace: String)? { nil }
+  var peerPods: PeerPods? { nil }
+  func objects() async -> ClusterObjects? { nil }
+  func redundancy(admitted: Int) async -> RedundancyDiagnosis? { nil }
+  func followAddresses() {}
 
   /// Adds the metrics of the name server and the gateways.
   func setCommonMetrics(in registry: MetricsRegistry) {

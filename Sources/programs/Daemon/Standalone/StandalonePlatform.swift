@@ -141,9 +141,9 @@ final class StandalonePlatform: Platform {
       slices: (hostSlices ?? []).filter { failedSlices[$0.slice] == nil },
       services: executor.services,
       nameServers: nameServers, showsNamesToAll: configuration.standalone.dnsClients == "all")
-    let problems = state.withLock { $0.fileProblems }
-    return await host.findings(isThorough: isThorough)
-      + problems.map { Finding(.servicesFileInvalid, "file/services", $0.description) }
+    var diagnosis = await host.examine(isThorough: isThorough)
+    diagnosis.fileProblems = state.withLock { $0.fileProblems }.map(\.description)
+    return diagnosis.findings
   }
 
   func access() async -> (counts: AccessCounts, callers: Callers) {
@@ -216,7 +216,6 @@ final class StandalonePlatform: Platform {
     Task { await host.look() }
   }
 
-  /// Publishes the gateways again if the host's addresses have changed.
   func followAddresses() { gateways.followAddresses() }
 
   /// Looks for the changes that cause no event.

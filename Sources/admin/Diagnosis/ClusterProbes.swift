@@ -1,0 +1,57 @@
+public import Base
+internal import Slices
+
+/// The results of a peer's requests to its own Kubernetes cluster. A request that was not made leaves the default.
+public struct ClusterProbes: Sendable {
+  /// Selects the namespaces of slices that a Flux Kustomization deploys.
+  public static let fluxSelector = "\(NamespaceLabels.name),\(GitOpsTool.kustomizationLabel)"
+  /// kube-proxy's health port.
+  public static let kubeProxyPort: UInt16 = 10256
+
+  public var hasOpenWatch = true
+  /// The access reviews that the API server answered.
+  public var reviews: [(right: String, isAllowed: Bool)]?
+  /// The answer of the Pods' resolver for the zone of the ClusterSet.
+  public var zone: ProbeResult?
+  public var kubeProxies: [(node: String, contact: Silence.Contact)] = []
+  /// The namespaces of `fluxSelector`, with their managed fields.
+  public var fluxNamespaces: [JSON] = []
+
+  public init() {}
+
+  public var findings: [Finding] {
+    var out: [Finding] = []
+    if reviews?.isEmpty ?? !hasOpenWatch {
+      out.append(
+        Finding(
+          .apiServerUnreachable, "apiserver",
+          reviews == nil ? "no watch is open" : "it does not answer"))
+    }
+    if let missing = reviews?.filter({ !$0.isAllowed }).map(\.right), !missing.isEmpty {
+      out.append(
+        Finding(
+          .rightsMissing, "serviceaccount/starling", "it may not \(missing.joined(separator: ", "))"
+        ))
+    }
+    if let zone, zone.outcome != .passed {
+      out.append(Finding(.clusterDNSNotForwarding, "zone/clusterset.local", zone.detail))
+    }
+    // Some CNIs replace kube-proxy, so a port that is closed on all nodes says nothing.
+    if kubeProxies.contains(where: { $0.contact == .accepted }) {
+      out += kubeProxies.filter { $0.contact == .refused }.map {
+        Finding(.kubeProxyDown, "node/\($0.node)", "port \(Self.kubeProxyPort) is closed")
+      }
+    }
+    for metadata in fluxNamespaces.compactMap({ $0["metadata"] })
+    where metadata["deletionTimestamp"] == nil {
+      for label in [NamespaceLabels.name, ClusterServices.spanKey]
+      where GitOpsTool.fluxRemoves(label: label, from: metadata) {
+        out.append(
+          Finding(
+            .labelNotInGit, "namespace/\(metadata["name"]?.string ?? "")",
+            "kubectl set its label \(label), which Flux removes at its next run"))
+      }
+    }
+    return out
+  }
+}
