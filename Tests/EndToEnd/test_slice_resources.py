@@ -1,8 +1,11 @@
 """Slice objects at real API servers, with peers that have the rights of deploy/kubernetes."""
 
+import copy
 import json
+import os
 import signal
 import subprocess
+import unittest.mock
 
 import pytest
 
@@ -19,10 +22,11 @@ class Fleet:
     def __init__(self, lab):
         self.lab = lab
         self.a, self.b = lab.form()
+        self.kubeconfig = lab.kubeconfigs[0]
 
     def kubectl(self, *words, text=None):
         done = subprocess.run(
-            ["kubectl", "--kubeconfig", self.lab.kubeconfigs[0], *words], input=text, capture_output=True, text=True)
+            ["kubectl", "--kubeconfig", self.kubeconfig, *words], input=text, capture_output=True, text=True)
         if done.returncode:
             raise RuntimeError(done.stderr)
         return done.stdout
@@ -52,6 +56,19 @@ class Fleet:
         """Applies a slice, and waits until it is in force."""
         self.apply(name, number, **spec)
         self.wait(name)
+
+    def wait_for_fate(self, name, fate):
+        self.kubectl("wait", f"slice/{name}", f"--for=jsonpath={{.status.onDelete}}={fate}", "--timeout=90s")
+
+    def event(self, name, reason):
+        """Waits for an Event, and returns its note."""
+        return eventually(lambda: self.kubectl(
+            "get", "events", "-n", "default", f"--field-selector=involvedObject.name={name},reason={reason}",
+            "-o", "jsonpath={.items[*].message}"), 90, f"{name}: {reason}", 0.5)
+
+    def findings(self):
+        report = json.loads(self.a.cli("doctor", "-o", "json", check=False).stdout)
+        return {one["code"]: one for one in report["findings"]}
 
     def slices(self):
         """The members of each slice, as the other cluster knows them."""
@@ -83,6 +100,16 @@ def fleet(api_servers):
 @pytest.fixture(scope="module")
 def granted(fleet):
     fleet.b.cli("grant", "--cluster", "a", "--capability", "slice:shop-*", "--capability", f"slice:{SLICE}")
+
+
+@pytest.fixture(scope="module")
+def other(fleet, granted):
+    """The fleet with the objects of b. Both clusters may sign `shop-both-*`."""
+    fleet.b.cli("grant", "--cluster", "b", "--capability", "slice:shop-both-*")
+    made = copy.copy(fleet)
+    made.kubeconfig = fleet.lab.kubeconfigs[1]
+    yield made
+    made.kubectl("delete", "slices", "--all")
 
 
 def test_without_a_grant_the_object_says_what_to_run(fleet):
@@ -159,6 +186,99 @@ def test_a_spec_adopts_a_mirror(fleet, granted):
     fleet.wait(SLICE, "InForce")
     eventually(lambda: not fleet.get(SLICE)["metadata"].get("labels"), 60, "the peer's label is gone", 0.2)
     assert fleet.get(SLICE)["metadata"]["uid"] == uid and fleet.get(SLICE)["status"]["onDelete"] == "Delete"
+
+
+def test_a_slice_goes_with_the_last_object_that_declares_it(fleet, other):
+    name = "shop-both-1"
+    for site in (fleet, other):
+        site.declare(name, 31)
+    for site in (fleet, other):
+        site.wait_for_fate(name, "Keep")
+    fleet.kubectl("delete", "slice", name, "--cascade=foreground", "--wait=false")
+    assert "b has a Slice object" in fleet.event(name, "SliceKept") and name in fleet.slices()
+    other.wait_for_fate(name, "Delete")
+    other.kubectl("delete", "slice", name)
+    fleet.wait_until_gone(name)
+
+
+@pytest.mark.slow
+def test_objects_that_go_together_take_the_slice(fleet, other):
+    name = "shop-both-2"
+    for site in (fleet, other):
+        site.declare(name, 32)
+    for site in (fleet, other):
+        site.kubectl("delete", "slice", name)
+    fleet.wait_until_gone(name)
+    fleet.outlast_deletions()
+    assert name not in fleet.slices() and not [one for one in fleet.b.api("/v1/conflicts") if name in one["subject"]]
+
+
+def test_an_admin_takes_a_slice_over_and_doctor_names_the_way_back(fleet, granted, tmp_path):
+    name, path = "shop-6", tmp_path / "slice.yaml"
+    fleet.declare(name, 26)
+    eventually(lambda: fleet.b.api(f"/v1/registers?prefix=cluster/a/declares/{name}")["registers"], 90, "b knows of it")
+    path.write_text(fleet.b.cli("get", "slice", name, "-o", "yaml"))
+    assert ["no change" in fleet.b.cli("apply", "-f", path, "--wait") for _ in range(2)] == [False, True]
+    fleet.wait_for_fate(name, "Keep")
+    fleet.wait(name)
+    fleet.b.cli("delete", "slice", name, "--force", "--yes")
+    cure = fleet.wait(name, "Stalled", reason="Drifted")["message"].split("`")[1]
+    assert cure in eventually(lambda: fleet.findings().get("SliceStalled"), 90, "the finding", 1)["message"]
+    subprocess.run(["sh", "-c", cure], env=os.environ | {"KUBECONFIG": str(fleet.kubeconfig)}, check=True)
+    fleet.wait(name)
+    assert name in fleet.slices() and fleet.get(name)["status"]["onDelete"] == "Delete"
+
+
+@pytest.mark.slow
+def test_a_peer_that_is_cut_off_deletes_only_what_no_one_declared_meanwhile(fleet, other, request):
+    shared, alone = "shop-both-3", "shop-both-4"
+    fleet.declare(shared, 33)
+    fleet.declare(alone, 34)
+    request.addfinalizer(fleet.lab.heal)
+    fleet.lab.cut(fleet.a)
+    fleet.kubectl("delete", "slice", shared, alone)
+    other.apply(shared, 33)
+    assert "answer: b" in fleet.event(shared, "DeletionWaits")
+    fleet.lab.heal()
+    fleet.wait_until_gone(alone)
+    assert "b has a Slice object" in fleet.event(shared, "SliceKept") and shared in fleet.slices()
+
+
+@pytest.fixture
+def older_signer(other):
+    """Lets b run an earlier release that signs. The function that it gives starts b with this release."""
+    folders = [folder for folder in os.environ.get("STARLING_OLD_BIN", "").split(",")
+               if folder and b"--cluster" in subprocess.check_output([f"{folder}/starling", "grant", "--help"])]
+    if not folders:
+        pytest.skip("STARLING_OLD_BIN has no release that signs Slice objects")
+
+    def restart(meanwhile=lambda: None):
+        other.b.kill(signal.SIGTERM)
+        meanwhile()
+        other.b.start()
+        other.b.wait_joined()
+    with unittest.mock.patch.dict(os.environ, STARLING_BIN=folders[0]):
+        restart()
+    yield restart
+    restart()
+
+
+@pytest.mark.slow
+def test_an_older_signer_is_named_and_takes_no_slice_for_good(fleet, other, older_signer):
+    shared, changed = "shop-both-5", "shop-both-6"
+    assert "b" in eventually(lambda: fleet.findings().get("OlderSigner"), 90, "the finding", 1)["object"].split("/")
+    fleet.declare("shop-7", 27, traffic={"followReplicas": True})
+    other.wait("shop-7", reason="Active")
+    other.declare(changed, 36)
+    fleet.a.cli("slice", "leave", changed, "a", "--yes")
+    other.wait(changed, "Stalled", reason="Drifted")
+    for site in (other, fleet):
+        site.declare(shared, 35)
+    assert fleet.get(shared)["status"]["onDelete"] == "Keep"
+    other.kubectl("delete", "slice", shared)
+    assert "3 created" in fleet.event(shared, "Signed")
+    older_signer(lambda: other.kubectl("delete", "slice", changed))
+    assert "has changed" in other.event(changed, "SliceKept") and {shared, changed} <= set(fleet.slices())
 
 
 def test_deleting_the_crd_deletes_no_slice(fleet, granted):
