@@ -10,7 +10,9 @@ enum DiversionConsent {
   /// What `checked` reads. A feed starts these watches with its first diversion.
   static var watched: [WatchConfiguration] {
     var services = WatchConfiguration(.services)
-    services.keeps = [["spec", "clusterIP"], ["spec", "clusterIPs"]]
+    services.keeps = [
+      ["spec", "clusterIP"], ["spec", "clusterIPs"], ["metadata", "annotations", ObjectNames.span],
+    ]
     var namespaces = WatchConfiguration(.namespaces)
     namespaces.keeps = [["metadata", "labels"]]
     return [services, namespaces].map {
@@ -25,7 +27,7 @@ enum DiversionConsent {
     spec["slices"]?.array?.contains { $0["diversions"] != nil } ?? false
   }
 
-  /// Returns the document with only the diversions of ClusterIPs in namespaces that have the slice's label.
+  /// Returns the document with only the diversions of ClusterIPs whose Service and namespace may span the slice.
   static func checked(_ document: JSON, against objects: ClusterObjects) -> JSON {
     guard isNeeded(for: document) else { return document }
     var out = document
@@ -50,7 +52,11 @@ enum DiversionConsent {
     else { return false }
     let key = ObjectKey(namespace: parts[0], name: parts[1])
     let namespace = objects[ObjectID(.namespaces, ObjectKey(name: key.namespace))]
-    return key != ClusterNetworks.apiServers.key && namespace?.labels[ObjectNames.slice] == slice
-      && objects.get(K8s.Service.self, key)?.clusterIPs.contains(address) == true
+    guard key != ClusterNetworks.apiServers.key, let labels = namespace?.labels,
+      labels[ObjectNames.slice] == slice, labels[ObjectNames.span] != "false",
+      let service = objects.get(K8s.Service.self, key), service.clusterIPs.contains(address)
+    else { return false }
+    // `local` steers the callers of every namespace, and only a Service with the annotation needs it.
+    return service.annotations[ObjectNames.span].map { $0 == "true" } ?? (diversion["local"] == nil)
   }
 }

@@ -10,23 +10,29 @@ import Testing
     ("kube-system/kube-dns", "10.96.0.10"), ("other/db", "10.96.0.30"), ("pay/api", "10.96.0.40"),
   ]
 
-  private func kept(_ service: String, _ address: String) -> Bool {
+  private func kept(
+    _ service: String, _ address: String, label: JSON = "true", annotation: JSON? = nil,
+    local: JSON? = nil
+  ) -> Bool {
     var objects = ClusterObjects()
     let labels = ["shop": "blue", "default": "blue", "kube-system": "blue", "pay": "green"]
     for (name, slice) in labels {
       let metadata: JSON = [
-        "name": .string(name), "labels": ["starling.dev/slice": .string(slice)],
+        "name": .string(name),
+        "labels": ["starling.dev/slice": .string(slice), "starling.dev/span": label],
       ]
       if let object = KubernetesObject(["metadata": metadata]) { objects.put(object, .namespaces) }
     }
     for (name, address) in Self.services {
       let parts = name.split(separator: "/").map(String.init)
       let spec: JSON = ["clusterIP": .string(address), "clusterIPs": [.string(address)]]
-      objects.put(
-        KubernetesObject(.services, ObjectKey(namespace: parts[0], name: parts[1]), ["spec": spec]),
-        .services)
+      var object = KubernetesObject(
+        .services, ObjectKey(namespace: parts[0], name: parts[1]), ["spec": spec])
+      object.json["metadata"]?["annotations"] = annotation.map { ["starling.dev/span": $0] }
+      objects.put(object, .services)
     }
-    let diversion: JSON = ["service": .string(service), "clusterIP": .string("\(address):80")]
+    var diversion: JSON = ["service": .string(service), "clusterIP": .string("\(address):80")]
+    diversion["local"] = local
     let document: JSON = ["slices": [["name": "blue", "diversions": [diversion]]]]
     let checked = DiversionConsent.checked(document, against: objects)
     return checked["slices"]?.array?.first?["diversions"] == [diversion]
@@ -34,6 +40,16 @@ import Testing
 
   @Test func onlyServicesOfTheSliceAreDiverted() {
     #expect(Self.services.filter { kept($0.0, $0.1) }.map(\.0) == ["shop/web"])
+  }
+
+  @Test func aNamespaceOrAServiceCanRefuse() {
+    #expect(!kept("shop/web", "10.96.0.20", label: "false", annotation: "true"))
+    #expect(!kept("shop/web", "10.96.0.20", annotation: "false"))
+  }
+
+  @Test func callersOutsideOfTheSliceAreSteeredOnlyWithTheAnnotation() {
+    #expect(!kept("shop/web", "10.96.0.20", local: ["10.100.0.9:80"]))
+    #expect(kept("shop/web", "10.96.0.20", annotation: "true", local: ["10.100.0.9:80"]))
   }
 
   @Test func aServiceVouchesOnlyForItsOwnAddress() {
