@@ -1,8 +1,7 @@
 public import Base
 internal import Slices
 
-/// The nftables table that keeps slices and the rest of a host apart. It outlives the peer, and does not change with
-/// services or workloads.
+/// The nftables table that keeps slices and the rest of a host apart. It outlives the peer.
 public enum GuardTable {
   /// Family and name.
   public static let table = "inet starling-guard"
@@ -34,11 +33,15 @@ public enum GuardTable {
   ///   - ranges: with the devices that they lead to.
   ///   - attached: the networks on the host's other devices.
   ///   - bridges: the names of the host's bridges.
+  ///   - stranded: former guests whose link no longer forwards. The kernel drops their packets before the forward
+  ///     hook, and old kernels refuse `reject` any earlier (`nft_reject_validate` in `net/netfilter/nft_reject.c`).
   public static func script(
-    ranges: [IPPrefix: String], attached: Set<IPPrefix>, inlets: Set<Inlet>, bridges: Set<String>
+    ranges: [IPPrefix: String], attached: Set<IPPrefix>, inlets: Set<Inlet>, bridges: Set<String>,
+    stranded: [IPAddress] = []
   ) -> String {
     let ranges = ranges.sorted { $0.key < $1.key }
     let chains = [
+      ("prerouting", ranges.flatMap { resetting(stranded, $0.key) }),
       ("postrouting", ranges.flatMap { leaving($0.key, $0.value, attached) }),
       ("forward", inlets.isEmpty ? [] : ranges.flatMap(passing) + closing(inlets, bridges)),
     ].filter { !$0.1.isEmpty }
@@ -79,6 +82,15 @@ public enum GuardTable {
     return attached.filter(range.contains).sorted().map { "\(ip(range)) daddr \($0) accept" } + [
       "\(astray) ct direction reply ct original \(ip(range)) daddr != \(range) accept",
       "\(astray) drop",
+    ]
+  }
+
+  private static func resetting(_ stranded: [IPAddress], _ range: IPPrefix) -> [String] {
+    let list = stranded.filter { $0.family == range.network.family }.map(\.description)
+    guard !list.isEmpty else { return [] }
+    return [
+      "\(ip(range)) daddr { \(list.joined(separator: ", ")) } ct original \(ip(range)) daddr \(range) "
+        + "tcp flags & (syn | rst) == 0 reject with tcp reset"
     ]
   }
 

@@ -284,6 +284,12 @@ struct NodeAgent: ~Copyable {
     if plan.isIdle {
       try kernel.disconnect()
       for attachment in attachments { try records.remove(attachment.id) }
+    } else if document.role == .gateway, !document.translates, kernel.hasLoadedRules {
+      // An endpoint is published when its node serves it, so its route here must not wait for nft.
+      try kernel.prepare(plan)
+      let routing = Result { try kernel.apply(plan) }
+      try kernel.loadRules(plan)
+      try routing.get()
     } else {
       try kernel.prepare(plan)
       try kernel.loadRules(plan)

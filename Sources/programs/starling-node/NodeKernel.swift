@@ -185,6 +185,9 @@ struct NodeKernel {
     }
   }
 
+  /// Whether `loadRules` has succeeded once. From then on nothing passes a device that no rule names.
+  private(set) var hasLoadedRules = false
+
   /// Loads the rules where the slices' devices are. Packets pass again only with the last table.
   mutating func loadRules(_ plan: NodePlan) throws {
     try loadAccess(plan.accessRules)
@@ -194,6 +197,7 @@ struct NodeKernel {
       let rules = try inner.read("\(family) rule show")
       try inner.run(ForwardGate.commands(observed: rules), family: family)
     }
+    hasLoadedRules = true
   }
 
   /// Ends the UDP flows that have another source address than the loaded rules would give them.

@@ -19,6 +19,7 @@ actor HostKeeper {
   private var needs: HostNeeds?
   /// The script in force, and the table's fingerprint then; `nil` if unknown.
   private var loaded: (script: String, fingerprint: Int?)?
+  private var former = FormerGuests()
   private var watch: NetworkWatch?
   private var isStale = true
   private var failure: String?
@@ -40,6 +41,7 @@ actor HostKeeper {
   /// - Returns: why the host is not as needed.
   func keep(_ needs: HostNeeds) async -> String? {
     guard !isStopped else { return nil }
+    former.follow(needs.guests)
     if needs != self.needs { (self.needs, isStale) = (needs, true) }
     if watch?.drain() == true { isStale = true }
     await refresh()
@@ -152,7 +154,12 @@ actor HostKeeper {
     try await recoverSwitches(names)
     let settings = Forwarding.Settings(links: names, read: NetworkSetting.read)
     var next = forwarding
-    let writes = next.follow(try neededSwitches(settings, names), settings)
+    let needed = try neededSwitches(settings, names)
+    let writes = next.follow(needed, settings)
+    let stranded = try former.addresses.filter {
+      guard !forwarding.isRouter($0.family, settings) else { return false }
+      return try !HostKernel.switches(for: [$0]).isSubset(of: needed)
+    }
     let attached = HostNetworks.attached()
     var wanted = HostRecord()
     wanted.ranges = (needs ?? HostNeeds(isConfirmed: false)).guarded(
@@ -162,11 +169,21 @@ actor HostKeeper {
     try HostKernel.guardRoutes(Set(wanted.ranges.keys), former: Set(record.ranges.keys))
     let off = writes.off.filter { $0.value != NetworkSetting.read($0.setting) }
     try HostKernel.write(writes.off)
-    try await load(
+    let inlets = Set(
+      next.ours.map { GuardTable.Inlet($0.family, device: $0.link.flatMap { names[$0] }) })
+    func script(resetting stranded: [IPAddress]) -> String {
       GuardTable.script(
-        ranges: wanted.ranges, attached: attached,
-        inlets: Set(next.ours.map { .init($0.family, device: $0.link.flatMap { names[$0] }) }),
-        bridges: Set(links.filter { $0.kind == "bridge" }.map(\.name))))
+        ranges: wanted.ranges, attached: attached, inlets: inlets,
+        bridges: Set(links.filter { $0.kind == "bridge" }.map(\.name)), stranded: stranded)
+    }
+    do {
+      try await load(script(resetting: stranded))
+    } catch {
+      guard !stranded.isEmpty else { throw error }
+      try await load(script(resetting: []))
+      logger.warning(
+        "cannot reset the connections of former guests", metadata: ["error": "\(error)"])
+    }
     try save(wanted)
     forwarding = next
     try HostKernel.write(writes.on)
