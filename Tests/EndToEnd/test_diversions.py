@@ -1,11 +1,12 @@
 """A node places the connections to a ClusterIP before kube-proxy does, with real packets."""
 
 import collections
+import socket
 import subprocess
 
 import pytest
 
-from lab import clusters, node_lab
+from lab import clusters, node_lab, wire
 from test_nodes import NodeCase
 
 TABLE = ["nft", "list", "table", "inet", "starling-divert"]
@@ -75,6 +76,31 @@ class Diversions(NodeCase):
         self.divert(a, permille=1000, **lists)
         node.remove()
         self.assertNotEqual(subprocess.run(node.host.command(TABLE), capture_output=True).returncode, 0)
+
+    def test_an_outsider_that_met_a_borrowed_endpoint_gets_a_new_choice(self):
+        family = self.family
+        a, b, both = self.sides("service")
+        node = a.nodes[0]
+        client, outsider = node.pod("client", "shop"), node.pod("outsider", "other")
+        self.serve(node.pod("local", "shop"), "local")
+        self.serve(b.nodes[0].pod("remote", "shop", export=77), "remote")
+
+        def proxy(address):
+            table = f"table {family.table} proxy"
+            node.host.check(["nft", (
+                f"add {table}; flush {table}; {table} {{ chain services {{ type nat hook prerouting priority dstnat; "
+                f"{family.table} daddr {self.cluster_ip} tcp dport 80 dnat to {self.at(address)}; }}; }}")])
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        self.reaches(outsider, family.pod(0, 4), "local")
+        proxy(family.at("b", 77))
+        self.reaches(client, self.cluster_ip, "remote")
+        with wire.open_socket(outsider, self.cluster_ip, socket.SOCK_STREAM) as link:
+            link.settimeout(0.3)
+            self.assertRaises(TimeoutError, link.connect, (self.cluster_ip, 80))
+            proxy(family.pod(0, 4))
+            clusters.eventually(link.getpeername, 30, "the repeated SYN is answered", 0.1)
 
 
 @pytest.mark.full

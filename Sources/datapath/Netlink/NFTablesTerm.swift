@@ -25,6 +25,8 @@ public enum NFTerm: Hashable, Sendable {
   case isLocal
   /// `ct state new`
   case isNew
+  /// `ct status dnat`
+  case isTranslated
   /// `counter name NAME`
   case count(String)
   /// `snat ip to ADDRESS`, or `ip6`
@@ -36,6 +38,7 @@ public enum NFTerm: Hashable, Sendable {
   case masquerade
   /// `goto CHAIN`
   case goTo(String)
+  case accept
   case drop
 
   func append(to message: inout NetlinkMessage) {
@@ -73,6 +76,10 @@ public enum NFTerm: Hashable, Sendable {
       message.expression("ct", [1: NetlinkMessage.register, 2: 0])
       message.mask([8, 0, 0, 0])
       message.compare([0, 0, 0, 0], isEqual: false)
+    case .isTranslated:
+      message.expression("ct", [1: NetlinkMessage.register, 2: 2])
+      message.mask([32, 0, 0, 0])
+      message.compare([0, 0, 0, 0], isEqual: false)
     case .count(let name):
       message.expression("objref", [1: NFMessage.counterType]) { $0.attribute(2, text: name) }
     case .source(let address):
@@ -98,10 +105,12 @@ public enum NFTerm: Hashable, Sendable {
           }
         }
       }
-    case .drop:
-      // `NF_DROP` into the register of the verdict.
+    case .accept, .drop:
+      // `NF_ACCEPT` or `NF_DROP` into the register of the verdict.
       message.expression("immediate", [1: 0]) { data in
-        data.list(2) { value in value.list(2) { $0.attribute(1, bigEndian: 0) } }
+        data.list(2) { value in
+          value.list(2) { $0.attribute(1, bigEndian: self == .accept ? 1 : 0) }
+        }
       }
     }
   }

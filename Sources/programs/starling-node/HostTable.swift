@@ -18,6 +18,7 @@ struct HostTable {
     if loaded?.table == table, loaded?.fingerprint == found { return false }
     try Self.request(table.replacement, "cannot write the nftables table inet \(table.name)")
     loaded = (table, try table.fingerprint())
+    forwarded.restart()
     return found == nil
   }
 

@@ -28,6 +28,9 @@ public struct ForwardCounters: Sendable {
     }
   }
 
+  /// Call it when the table is replaced, and so counts from 0 again.
+  public mutating func restart() { previous = [:] }
+
   /// Takes the packets of each counter, by name.
   public mutating func observe(_ counters: [String: Int64]) {
     var growth: [String: Int64] = [:]

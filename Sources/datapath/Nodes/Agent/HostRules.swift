@@ -10,8 +10,11 @@ public enum HostRules {
   ///   - ranges: whose packets may leave by the agent's link only.
   ///   - routes: of the slices that are served.
   ///   - outside: endpoints outside of the cluster.
+  ///   - slices: those that the node serves.
+  ///   - own: the node's own addresses.
   static func table(
-    guarding ranges: Set<IPPrefix>, routes: Set<NodeLink.Route>, outside: Set<IPAddress>
+    guarding ranges: Set<IPPrefix>, routes: Set<NodeLink.Route>, outside: Set<IPAddress>,
+    slices: [NodeDocument.Slice], own: Set<IPAddress>
   ) -> NFTable {
     var table = empty
     guard !ranges.isEmpty else { return table }
@@ -24,11 +27,28 @@ public enum HostRules {
     // Just before `srcnat`, where the cluster's plugin masquerades.
     let sources = NFTable.Chain(
       "postrouting", .nat, .postrouting, priority: 99, rules: sources(routes, outside))
-    table.chains += ForwardCounters.chains + [sources]
+    table.chains += ForwardCounters.chains + [sources] + callers(slices, own)
     return table
   }
 
   private static let link = NodePacketRules.hostLink
+
+  /// Drops the first packet of a caller outside of a slice, if kube-proxy has given it a borrowed endpoint. The agent's
+  /// namespace would drop it too, but by then the node remembers the choice. Now the repeated packet gets a new one.
+  private static func callers(_ slices: [NodeDocument.Slice], _ own: Set<IPAddress>) -> [NFTable
+    .Chain]
+  {
+    let members = slices.map { slice in
+      let pods = slice.sources.map { NFTerm.sender($0) }
+      let node: [NFTerm] = slice.sources.contains(where: own.contains) ? [.isLocal] : []
+      return NFTable.Chain(
+        "callers-\(slice.key)", rules: (pods + node).map { [$0, .accept] } + [[.drop]])
+    }
+    let rules = zip(slices, members).map { slice, chain -> [NFTerm] in
+      [.isNew, .isTranslated, .destination(slice.cidr), .goTo(chain.name)]
+    }
+    return members + [NFTable.Chain("callers", .filter, .postrouting, priority: 1, rules: rules)]
+  }
 
   /// The first binding of a connection stands, and an address that is bound to itself stays as it is.
   private static func sources(_ routes: Set<NodeLink.Route>, _ outside: Set<IPAddress>)

@@ -135,7 +135,9 @@ public struct NodePlan: Hashable, Sendable {
         entries: document.slices.map { ($0.cidr, source: Self.source($0, document.underlay, own)) },
         families: usesIPv6 ? [.v4, .v6] : [.v4])
     let outside = document.slices.flatMap(\.endpoints).filter(\.isOutside).map(\.target)
-    hostRules = HostRules.table(guarding: guarded, routes: link.host.routes, outside: Set(outside))
+    hostRules = HostRules.table(
+      guarding: guarded, routes: link.host.routes, outside: Set(outside), slices: document.slices,
+      own: own)
     diversionRules = DiversionRules.table(document.slices, own: own)
   }
 
