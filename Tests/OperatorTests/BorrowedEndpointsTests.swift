@@ -14,12 +14,19 @@ import Testing
 
   init() throws {
     world = try MCSWorld.withOrdinaryNames()
+    var shop = KubernetesObject(.namespaces, ObjectKey(name: "shop"), [:])
+    shop.json["metadata"]?["labels"] = .texts([ObjectNames.slice: "blue"])
+    world.put(shop, .namespaces, in: "a")
     world.export("web", in: "b", pods: Self.pods)
     world.export("web", in: "a", pods: Self.pods, spec: Self.addresses)
     world.settle()
   }
 
-  private var diversions: [Diversion] { world.planners["a"]?.diversions[Self.web] ?? [] }
+  private var diversions: [Diversion] {
+    (world.planners["a"]?.diversions[Self.web] ?? []).filter { !$0.isHandover }
+  }
+
+  private var listed: Int { world.borrowedSlices("web").flatMap(\.endpoints).count }
 
   private mutating func weigh(a: Int64, b: Int64) {
     let weights: Value = ["a": .integer(a), "b": .integer(b)]
@@ -46,14 +53,82 @@ import Testing
     #expect(world.borrowed("web") == [] && world[.services, "web", in: "a"] == service)
   }
 
-  @Test mutating func terminatingPodsGiveWay() throws {
+  private mutating func terminate() throws {
     var own = try #require(world[.endpointSlices, "web-x", in: "a"])
     let conditions: JSON = ["ready": false, "serving": true, "terminating": true]
     own.json["endpoints"] = [["addresses": ["192.168.0.1"], "conditions": conditions]]
     world.put(own, .endpointSlices, in: "a")
     let first = world.pass("a")
     for action in first { world.carryOut(action, "a") }
+  }
+
+  @Test mutating func onlyPodsOfTheSliceLeaveATerminatingPod() throws {
+    try terminate()
+    #expect(listed == 0 && diversions.map(\.permille) == [1000])
+    world.endpoints("web", in: "a", [])
+    world.settleAndRestart()
     #expect(world.borrowed("web") == ["b", "b"])
+    #expect(world.planners["a"]?.diversions[Self.web]?.map(\.isHandover) == [true])
+    #expect(try world.notes("web")["OutsideClientsUnserved"] == nil)
+  }
+
+  @Test mutating func withCiliumZonesCountAndATerminatingPodGivesWay() throws {
+    let key = ObjectKey(namespace: "kube-system", name: "cilium-config")
+    world.put(
+      KubernetesObject(.configMaps, key, ["data": ["kube-proxy-replacement": "true"]]), .configMaps,
+      in: "a")
+    try world.edit("web") { $0["spec"]?["trafficDistribution"] = "PreferClose" }
+    world.settle()
+    #expect(listed == 0)
+    try terminate()
+    #expect(world.borrowed("web") == ["b", "b"])
+  }
+
+  @Test mutating func withTheAnnotationNodesKeepOtherPodsOnATerminatingPod() throws {
+    try world.annotate("web", span: "true")
+    try terminate()
+    #expect(world.borrowed("web") == ["b", "b"])
+    #expect(diversions.first?.local.map(\.description) == ["192.168.0.1:8080"])
+  }
+
+  @Test(arguments: ["LoadBalancer", "NodePort", "externalIPs", "cloud.google.com/neg-status"])
+  mutating func outsideClientsKeepTheLastPodAndItsEndIsReported(way: String) throws {
+    try world.annotate("web", span: "true")
+    try world.edit("web") {
+      switch way {
+      case "LoadBalancer", "NodePort": $0["spec"]?["type"] = .string(way)
+      case "externalIPs": $0["spec"]?[way] = ["192.0.2.1"]
+      default: $0["metadata"]?["annotations"]?[way] = "{}"
+      }
+    }
+    world.settle()
+    #expect(listed == 0)
+    try terminate()
+    #expect(try world.notes("web")["OutsideClientsUnserved"] == nil)
+    #expect(listed == 0)
+    world.endpoints("web", in: "a", [])
+    world.settle()
+    #expect(try world.notes("web")["OutsideClientsUnserved"] != nil)
+  }
+
+  @Test mutating func aServiceForItsOwnNodeBorrowsNothing() throws {
+    try world.edit("web") { $0["spec"]?["internalTrafficPolicy"] = "Local" }
+    world.endpoints("web", in: "a", [])
+    world.settle()
+    #expect(listed == 0)
+  }
+
+  @Test(arguments: [["a", "b"], ["b", "a"]])
+  mutating func aPortIsFoundByNameWhicheverExportIsOlder(order: [String]) {
+    for cluster in order {
+      world.export(
+        "api", in: cluster, ports: [["name": "http", "port": cluster == "a" ? 80 : 8000]])
+      world.settle()
+    }
+    world.endpoints("api", in: "a", [])
+    world.settle()
+    #expect(world.borrowed("api") == ["b"])
+    #expect(world.borrowedSlices("api").map { $0.port(named: "http")?.number } == [8080])
   }
 
   @Test mutating func weightsAndDrainsAreDiverted() throws {
@@ -131,11 +206,12 @@ import Testing
     #expect(try world.notes("api")["NotSpanning"]?.hasSuffix("92/TCP") == true)
   }
 
-  @Test mutating func aServiceWithAUDPPortHasNoReserve() {
+  @Test mutating func aServiceWithAUDPPortHasNoReserve() throws {
     let ports: JSON = [["name": "dns", "port": 53, "protocol": "UDP"]]
     for cluster in ["a", "b"] { world.export("dns", in: cluster, ports: ports) }
+    try world.annotate("dns", span: "true")
     world.settle()
-    #expect(world.borrowedSlices("dns").isEmpty)
+    #expect(world.borrowedSlices("dns").flatMap(\.endpoints).isEmpty)
     world.endpoints("dns", in: "a", [])
     world.settle()
     #expect(world.borrowed("dns") == ["b"])
@@ -180,6 +256,13 @@ import Testing
     world.remove(.serviceExports, "etcd", in: "b")
     world.settle()
     #expect(world.members("etcd") == ["etcd-1@c", "etcd-2@c"])
+  }
+
+  @Test mutating func remoteMembersBesideOwnPodsAreReportedUnlessTheServiceAsks() throws {
+    for cluster in ["a", "b"] { run([""], in: cluster) }
+    #expect(try world.notes("etcd")["RemoteMembers"] != nil)
+    try world.annotate("etcd", span: "true")
+    #expect(try world.notes("etcd")["RemoteMembers"] == nil)
   }
 
   @Test mutating func anOwnPodGetsItsNameBeforeItHasAnEndpoint() {

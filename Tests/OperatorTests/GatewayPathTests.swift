@@ -98,6 +98,19 @@ import Testing
     }
   }
 
+  @Test mutating func aPodInTheNodesNetworkIsKnownByItsBridgeUnlessAPodHasThatAddress() throws {
+    let status: JSON = ["addresses": [["type": "InternalIP", "address": "192.0.2.2"]]]
+    world.put(.nodes, "", "node1", ["spec": ["podCIDRs": ["10.100.1.0/24"]], "status": status])
+    try settle()
+    #expect(!world.texts("sources", on: Self.names[0]).contains("10.100.1.1"))
+    world.pod("host", "192.0.2.2", on: "node1", isHost: true)
+    try settle()
+    #expect(world.texts("sources", on: Self.names[0]).contains("10.100.1.1"))
+    world.pod("first", "10.100.1.1", on: "node1", in: "other")
+    try settle()
+    #expect(!world.texts("sources", on: Self.names[0]).contains("10.100.1.1"))
+  }
+
   @Test mutating func aGatewayThatIsNotReadyGetsNoCalls() throws {
     setReady(1, false)
     try settle()

@@ -16,7 +16,9 @@ struct NodeDiversionsTests {
         port: 80, permille: permille, isSticky: false, targets: targets, local: local)
       return (ServiceName(namespace: "shop", name: "web\(number)"), [diversion])
     }
-    return NodeDiversions(Dictionary(uniqueKeysWithValues: pairs))
+    var out = NodeDiversions()
+    _ = out.update(Dictionary(uniqueKeysWithValues: pairs), now: .zero)
+    return out
   }
 
   @Test func aNodeNetworkHasTheDiversionsOfItsSlice() {
@@ -27,6 +29,24 @@ struct NodeDiversionsTests {
     ]
     #expect(all.json(of: "blue", on: "node0") == .array([entry]))
     #expect(all.json(of: "green", on: "node0") == nil)
+  }
+
+  @Test func aHandoverOnlyProlongsADiversion() {
+    var all = NodeDiversions()
+    func isDiverted(at seconds: Int, isHandover: Bool = true) -> Bool {
+      let diversion = Diversion(
+        slice: "blue", address: IPAddress(v4: 1), transport: .tcp, port: 80, permille: 1000,
+        isSticky: false, targets: [IPEndpoint(IPAddress(v4: 2), port: 80)], isHandover: isHandover)
+      _ = all.update(
+        [ServiceName(namespace: "shop", name: "web"): [diversion]], now: .zero + .seconds(seconds))
+      return all.json(of: "blue", on: "node0") != nil
+    }
+    #expect(!isDiverted(at: 0))
+    #expect(isDiverted(at: 1, isHandover: false))
+    #expect(isDiverted(at: 30) && isDiverted(at: 39))
+    #expect(all.deadline == Instant.zero + .seconds(40))
+    #expect(!isDiverted(at: 40) && !isDiverted(at: 41))
+    #expect(all.deadline == nil)
   }
 
   @Test func targetsWithoutAShareAreLeftOut() throws {

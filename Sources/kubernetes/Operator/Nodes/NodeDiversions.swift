@@ -6,6 +6,8 @@ struct NodeDiversions: Hashable, Sendable {
   private struct Entry: Hashable, Sendable {
     var service: ServiceName
     var diversion: Diversion
+    /// The end of a handover.
+    var end: Instant?
   }
 
   /// The most diversions of a slice, and the most endpoints in one list, that a NodeNetwork accepts.
@@ -13,16 +15,32 @@ struct NodeDiversions: Hashable, Sendable {
   static let listLimit = 64
   /// The endpoints of a slice's diversions together. It keeps a NodeNetwork below the size that etcd accepts.
   static let endpointLimit = 8_192
+  /// How long a diversion outlives the Service's last Pod. kube-proxy learns of the borrowed endpoints only then, and
+  /// refuses connections until its next pass.
+  static let handoverTime: Duration = .seconds(10)
 
   /// Keyed by slice.
   private var entries: [String: [Entry]] = [:]
 
-  init(_ diversions: [ServiceName: [Diversion]] = [:]) {
+  /// The time at which the next handover ends.
+  var deadline: Instant? { entries.values.joined().compactMap(\.end).min() }
+
+  /// Replaces the diversions, and returns true if they changed.
+  mutating func update(_ diversions: [ServiceName: [Diversion]], now: Instant) -> Bool {
+    let old = exchange(&entries, with: [:])
+    let earlier = Dictionary(grouping: old.values.joined(), by: \.service)
     for (service, own) in diversions.sorted(by: { $0.key < $1.key }) {
       for diversion in own where entries[diversion.slice, default: []].count < Self.limit {
-        entries[diversion.slice, default: []].append(Entry(service: service, diversion: diversion))
+        var entry = Entry(service: service, diversion: diversion)
+        if diversion.isHandover {
+          let last = earlier[service]?.first { $0.diversion.hasPort(of: diversion) }
+          entry.end = last.map { $0.end ?? now + Self.handoverTime }
+          guard let end = entry.end, now < end else { continue }
+        }
+        entries[diversion.slice, default: []].append(entry)
       }
     }
+    return entries != old
   }
 
   /// Returns the field `diversions` of a slice in a node's NodeNetwork; `nil` if there are none.

@@ -69,6 +69,8 @@ public struct NodeNetworkPlanner: Sendable {
   private var underlays: [String: IPAddress] = [:]
   /// The internal addresses, keyed by node.
   private var hosts: [String: [IPAddress]] = [:]
+  /// The further addresses at which gateways see Pods with `hostNetwork`, keyed by node; absent if they are unknown.
+  private var masquerades: [String: [IPAddress]] = [:]
   private var away: Set<String> = []
   /// The counts, keyed by node, then by slice.
   private var counts: [String: [String: Count]] = [:]
@@ -183,9 +185,10 @@ public struct NodeNetworkPlanner: Sendable {
       in: .init(pods: pods, hosts: hosts, away: away, namespaces: namespaces, inherited: inherited))
     dirty.formUnion((difference.added + difference.removed).map(\.endpoint.node))
     dirty.formUnion(named.update(plan, placement, imports: services.planned, now: now))
+    let isDue = deadline.map { $0 <= now } ?? false
     if usesGatewayPath {
       rollout.update(difference, objects, gateways: Set(translating.filter(\.value.isReady).keys))
-      let isDue = imports.deadline.map { $0 <= now } ?? false
+      if !dirty.isEmpty { findMasquerades(objects) }
       if isDue || !dirty.isEmpty || !services.planned.isEmpty {
         let hasChanged = imports.update(
           Array(services.gatewayImports.values.joined()),
@@ -194,9 +197,10 @@ public struct NodeNetworkPlanner: Sendable {
       }
     } else {
       rollout.update(difference, objects)
-      if isWhole || isViewChanged || !services.planned.isEmpty {
-        let old = exchange(&diversions, with: NodeDiversions(services.diversions))
-        if old != diversions { dirty.formUnion(underlays.keys) }
+      if isDue || isWhole || isViewChanged || !services.planned.isEmpty,
+        diversions.update(services.diversions, now: now)
+      {
+        dirty.formUnion(underlays.keys)
       }
     }
     for node in dirty { planNode(node, objects, plan.view, services.index) }
@@ -208,6 +212,9 @@ public struct NodeNetworkPlanner: Sendable {
     isStale = false
     return actions.sorted { $0.key < $1.key }.flatMap(\.value)
   }
+
+  /// The time at which the plan changes by itself.
+  var deadline: Instant? { usesGatewayPath ? imports.deadline : diversions.deadline }
 
   /// The namespaces and calling Services of all Pods.
   public var callers: Callers { access.callers(hosts.keys.flatMap(pods.pods(on:)), hosts: [:]) }
@@ -228,14 +235,23 @@ public struct NodeNetworkPlanner: Sendable {
     for slice in common where usesGatewayPath {
       guard let object = objects[ObjectID(.slices, ObjectKey(name: slice.name))] else { continue }
       let missing = imports.leftOut.count { $0.slice == slice.name }
-      let notes = [
-        slice.overlay == .pod ? "Pods get no interface in the slice, and reach only services" : nil,
+      let stranger = hosts.keys.filter { masquerades[$0] == nil }.flatMap(pods.pods(on:)).filter {
+        $0.pod.usesHostNetwork && !$0.pod.isOptedOut && namespaces[$0.key.namespace] == slice.name
+      }.map(\.key).min()
+      let remark = "Pods get no interface in the slice, and reach only services"
+      let notes: [String?] = [
+        stranger.map {
+          "Pod \($0) has hostNetwork, and reaches other clusters only if the network keeps its "
+            + "node's InternalIP as the source. Turn hostNetwork off, or set the label "
+            + "\(ObjectNames.optOut) if it needs no other cluster"
+        },
+        slice.overlay == .pod ? remark : nil,
         missing > 0 ? "the gateways have no port left for \(missing) ports of imports" : nil,
       ]
       for case let note? in notes {
         out.insert(
           EventRecorder.Statement(
-            object, .slices, isWarning: true, reason: "DataPathLimited",
+            object, .slices, isWarning: note != remark, reason: "DataPathLimited",
             note: "this cluster has no node agents: \(note)"))
       }
     }
@@ -254,6 +270,12 @@ public struct NodeNetworkPlanner: Sendable {
   }
 
   // MARK: Observed state
+
+  private mutating func findMasquerades(_ objects: ClusterObjects) {
+    masquerades = objects.list(K8s.Node.self).reduce(into: [:]) {
+      $0[$1.name] = MasqueradeAddresses.of($1, among: pods)
+    }
+  }
 
   private mutating func observe(_ objects: ClusterObjects, _ changed: Changes<ObjectID>) {
     let ids: [ObjectID] =
@@ -448,6 +470,7 @@ public struct NodeNetworkPlanner: Sendable {
     leaders: K8s.NodeNetwork.Slice?
   ) -> JSON? {
     guard let address = slice.addresses[node] else { return nil }
+    let hosts = hosts.merging(masquerades) { $0 + $1 }
     var sources: Set<IPAddress> = []
     var count = Count()
     var optedOut: [String] = []

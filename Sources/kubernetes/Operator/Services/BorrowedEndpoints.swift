@@ -7,6 +7,9 @@ internal import Slices
 /// kube-proxy joins all EndpointSlices that name a Service, and matches their ports by name and protocol
 /// (kubernetes/kubernetes, `pkg/proxy/endpointslicecache.go`). The objects are named and labelled as `DerivedEndpoints`
 /// are, for the same readers. `ServiceIndex` of every release keeps them out of exports.
+///
+/// Every client of the Service gets what is listed, and only Pods of the slice reach other clusters. So borrowed endpoints
+/// stay out of kube-proxy's choice while an own Pod serves, and diversions carry out the traffic policy.
 struct BorrowedEndpoints {
   struct Input {
     /// The Service that borrows.
@@ -21,10 +24,19 @@ struct BorrowedEndpoints {
     var gateways: [String: [IPEndpoint]]?
   }
 
+  /// How an endpoint appears in the EndpointSlices.
+  private enum Listing: Comparable {
+    /// Only its object exists, which shows that another cluster could take over.
+    case withheld
+    /// kube-proxy uses it, together with terminating Pods, once the Service has no ready endpoint.
+    case reserve
+    case ready
+  }
+
   /// An endpoint of another cluster, or a gateway.
   private struct Backend {
     var address: IPAddress
-    var isReady: Bool
+    var listing: Listing
     var hostname: String?
     /// The numbers to dial, keyed by the index of the Service's port.
     var ports: [Int: UInt16] = [:]
@@ -32,13 +44,12 @@ struct BorrowedEndpoints {
 
   private(set) var desired: [DesiredObject] = []
   private(set) var diversions: [Diversion] = []
-  /// The Service's ports that the import lacks, such as `80/TCP`.
+  /// The Service's ports that no other cluster exports, such as `80/TCP`.
   private(set) var unmatched: [String] = []
+  private(set) var statements: Set<EventRecorder.Statement> = []
 
   private let input: Input
   private let ports: [K8s.Service.Port]
-  /// The import's port for each of `ports`.
-  private let matches: [ServicePort?]
   private let ownSlices: [K8s.EndpointSlice]
   private let ownEndpoints: [ServiceEndpoint]
   /// The exports of other clusters, with the endpoints in the Service's families.
@@ -52,7 +63,6 @@ struct BorrowedEndpoints {
   init(_ input: Input) {
     self.input = input
     ports = Array(input.own.ports.prefix(ServiceExport.portLimit))
-    matches = ports.map { Self.match($0, in: input.imported) }
     ownSlices = input.parts.index.endpointSlices(
       of: input.imported.service, in: input.parts.objects)
     ownEndpoints = Self.endpoints(ownSlices)
@@ -64,15 +74,16 @@ struct BorrowedEndpoints {
     }
     if input.own.isHeadless {
       planHeadless()
-    } else {
+    } else if input.own.internalTrafficPolicy != "Local" {
       for index in ports.indices { planPort(index) }
     }
     desired += endpointSlices
   }
 
-  /// Returns the import's port with the same number, or else with the same name.
-  private static func match(_ port: K8s.Service.Port, in service: ServiceImport) -> ServicePort? {
-    let candidates = service.ports.filter { $0.transport.rawValue == port.transport }
+  /// Returns the export's port with the same number, or else with the same name. The import has only the older of two
+  /// ports with one name.
+  private static func match(_ port: K8s.Service.Port, in export: ServiceExport) -> ServicePort? {
+    let candidates = export.ports.filter { $0.transport.rawValue == port.transport }
     return candidates.first { $0.port == port.number }
       ?? candidates.first { !port.name.isEmpty && $0.name == port.name }
   }
@@ -112,59 +123,100 @@ struct BorrowedEndpoints {
     }
   }
 
-  // MARK: A Service with a ClusterIP
-
-  /// True if borrowed endpoints are ready beside the Service's own.
-  ///
-  /// Otherwise only diversions lead to them. Ready endpoints also get the requests of load balancers and of ingress
-  /// controllers outside of the slice, which have no way to other clusters.
+  /// True if all clients can use borrowed endpoints, by the network's design or by the user's word. They are then ready
+  /// beside the Service's own.
   private var sharesLoad: Bool {
     isRouted
-      || input.own.annotations[ObjectNames.span] == "true" && !input.own.isReachedFromOutside
+      ? !input.own.hasDirectBalancer
+      : input.own.annotations[ObjectNames.span] == "true" && !input.own.isReachedFromOutside
+  }
+
+  // MARK: A Service with a ClusterIP
+
+  /// True if Cilium translates ClusterIPs, which it does before a node agent sees the packet.
+  private var isProxyReplaced: Bool {
+    let key = ObjectKey(namespace: ClusterDNSPlanner.namespace, name: "cilium-config")
+    let mode = input.parts.objects[ObjectID(.configMaps, key)]?.json.at(
+      "data", "kube-proxy-replacement")
+    return mode == "true" || mode == "strict"
+  }
+
+  /// True if diversions take effect. Feeds pass on only those of labelled namespaces, and Istio's proxies call ready
+  /// endpoints instead of the ClusterIP.
+  private var canDivert: Bool {
+    let labels =
+      input.parts.objects[ObjectID(.namespaces, ObjectKey(name: name.namespace))]?.labels ?? [:]
+    let hasMesh = labels["istio-injection"] == "enabled" || labels["istio.io/rev"] != nil
+    return input.gateways == nil && !isRouted && !isProxyReplaced && !hasMesh
+      && labels[ObjectNames.slice] == input.slice.name
+  }
+
+  /// True if a reserve may stand beside ready Pods.
+  private var allowsReserve: Bool {
+    // kube-proxy moves a flow of datagrams only when its endpoint stops serving, so the flow would never return.
+    if ports.contains(where: { $0.transport == "UDP" }) { return false }
+    // Cilium routes by zone only if every endpoint has a hint (cilium/cilium, `DefaultSelectBackends`).
+    if input.own.trafficDistribution != nil, isProxyReplaced { return false }
+    return sharesLoad || !input.own.isReachedFromOutside
   }
 
   private mutating func planPort(_ index: Int) {
-    guard let port = matches[index] else {
-      return unmatched.append("\(ports[index].number ?? 0)/\(ports[index].transport)")
-    }
-    let exports = remote.filter {
-      $0.ports.contains { $0.port == port.port && $0.transport == port.transport }
-    }
-    let own = ownTargets(index)
+    let port = ports[index]
+    let exports = remote.filter { Self.match(port, in: $0) != nil }
+    guard !exports.isEmpty else { return unmatched.append("\(port.number ?? 0)/\(port.transport)") }
+    let ready = ownTargets(index, where: \.isReady)
+    let own =
+      ready.isEmpty ? ownTargets(index) { $0.isTerminating && $0.isServing != false } : ready
     let current = selection(among: exports, own: ownEndpoints)
     let selected = targets(of: current, among: exports, port)
-    let isListed = own.isEmpty || sharesLoad
-    for target in selected { add(target, index, isReady: isListed) }
+    // A Pod exits before its kubelet reports that, so the slice's clients have to leave it while it terminates.
+    let givesWay = ready.isEmpty && !canDivert && !input.own.isReachedFromOutside
+    let isListed = own.isEmpty || sharesLoad || givesWay
+    let spare: Listing = !ready.isEmpty && allowsReserve ? .reserve : .withheld
+    for target in selected { add(target, index, as: isListed ? .ready : spare) }
     if !own.isEmpty {
-      let failover = selection(among: exports, own: [])
-      for target in targets(of: failover, among: exports, port) {
-        add(target, index, isReady: false)
+      for target in targets(of: selection(among: exports, own: []), among: exports, port) {
+        add(target, index, as: spare)
       }
-    }
-    guard input.gateways == nil, !isRouted, input.own.internalTrafficPolicy != "Local" else {
-      return
+    } else if !selected.isEmpty, input.own.isReachedFromOutside,
+      !sharesLoad || input.own.object.spec["externalTrafficPolicy"] == "Local"
+    {
+      statements.insert(OutsideClients.unserved(by: input.own))
     }
     let localShare = current.shares.first { $0.cluster == cluster }?.count ?? 0
+    divert(port, from: own, keeping: localShare, to: selected)
+  }
+
+  /// - Parameter share: the number of own endpoints that the policy selects.
+  private mutating func divert(
+    _ port: K8s.Service.Port, from own: [IPEndpoint], keeping share: Int, to selected: [IPEndpoint]
+  ) {
+    guard input.gateways == nil, !isRouted, let number = port.number,
+      let transport = TransportProtocol(rawValue: port.transport)
+    else { return }
     for address in input.own.clusterIPs {
       let far = selected.filter { $0.address.family == address.family }.sorted()
       let near = own.filter { $0.address.family == address.family }
-      guard !far.isEmpty, !near.isEmpty, let number = ports[index].number else { continue }
+      guard !far.isEmpty else { continue }
       let permille = Diversion.permille(
-        selected: (localShare, far.count), listed: (near.count, isListed ? far.count : 0))
+        selected: (share, far.count), listed: (near.count, sharesLoad ? far.count : 0))
       diversions.append(
         Diversion(
-          slice: input.slice.name, address: address, transport: port.transport, port: number,
-          permille: permille, isSticky: input.own.clientIPAffinitySeconds != nil, targets: far,
-          local: isListed ? near : []))
+          slice: input.slice.name, address: address, transport: transport, port: number,
+          permille: near.isEmpty ? 1000 : permille,
+          isSticky: input.own.clientIPAffinitySeconds != nil, targets: far,
+          local: sharesLoad ? near : [], isHandover: near.isEmpty))
     }
   }
 
-  /// Returns the Service's own ready endpoints of a port, ascending.
-  private func ownTargets(_ index: Int) -> [IPEndpoint] {
+  /// Returns some of the Service's own endpoints of a port, ascending.
+  private func ownTargets(_ index: Int, where isWanted: (K8s.EndpointSlice.Endpoint) -> Bool)
+    -> [IPEndpoint]
+  {
     let found = ownSlices.flatMap { slice -> [IPEndpoint] in
       let number = slice.port(named: ports[index].name)?.number.flatMap { UInt16(exactly: $0) }
       guard let number else { return [] }
-      return slice.endpoints.filter(\.isReady).compactMap(\.address).map {
+      return slice.endpoints.filter(isWanted).compactMap(\.address).map {
         IPEndpoint($0, port: number)
       }
     }
@@ -172,27 +224,25 @@ struct BorrowedEndpoints {
   }
 
   private func targets(
-    of selection: EndpointSelection, among exports: [ServiceExport], _ port: ServicePort
+    of selection: EndpointSelection, among exports: [ServiceExport], _ own: K8s.Service.Port
   ) -> [IPEndpoint] {
-    let found = exports.flatMap { export in
-      selection.endpoints(of: export.cluster, among: export.endpoints).compactMap { endpoint in
-        dialled(port, endpoint, export).map { IPEndpoint(endpoint.address, port: $0) }
+    exports.flatMap { export -> [IPEndpoint] in
+      guard let port = Self.match(own, in: export) else { return [] }
+      let found = selection.endpoints(of: export.cluster, among: export.endpoints).compactMap {
+        endpoint in dialled(port, endpoint, export).map { IPEndpoint(endpoint.address, port: $0) }
       }
+      guard let gateways = input.gateways else { return found }
+      let families = Set(found.map(\.address.family))
+      return (gateways[port.key] ?? []).filter { families.contains($0.address.family) }
     }
-    guard let gateways = input.gateways else { return found }
-    let families = Set(found.map(\.address.family))
-    return (gateways[port.key] ?? []).filter { families.contains($0.address.family) }
   }
 
-  /// Lists a target. One that is not ready is a reserve, which kube-proxy uses once the Service has no ready endpoint.
-  private mutating func add(_ target: IPEndpoint, _ index: Int, isReady: Bool) {
-    // kube-proxy moves a flow of datagrams only when its endpoint stops serving, so the flow would never return.
-    guard isReady || !matches.contains(where: { $0?.transport == .udp }) else { return }
-    let new = Backend(address: target.address, isReady: isReady)
+  private mutating func add(_ target: IPEndpoint, _ index: Int, as listing: Listing) {
+    let new = Backend(address: target.address, listing: listing)
     var backend = backends[target.address] ?? new
     // An endpoint has one condition for all of its ports.
-    if backend.isReady, !isReady { return }
-    if isReady, !backend.isReady { backend = new }
+    if backend.listing > listing { return }
+    if backend.listing < listing { backend = new }
     backend.ports[index] = target.port
     backends[target.address] = backend
   }
@@ -221,15 +271,19 @@ struct BorrowedEndpoints {
     }
     let selection = selection(among: remote, own: ownEndpoints)
     for export in remote {
+      let matches = ports.map { Self.match($0, in: export) }
       for endpoint in selection.endpoints(of: export.cluster, among: export.endpoints) {
         var backend = Backend(
-          address: endpoint.address, isReady: true,
+          address: endpoint.address, listing: .ready,
           hostname: owners.hostname(of: endpoint, in: export.cluster))
         for (index, port) in matches.enumerated() {
           backend.ports[index] = port.flatMap { dialled($0, endpoint, export) }
         }
         backends[endpoint.address] = backend
       }
+    }
+    if !backends.isEmpty, !sharesLoad, ownEndpoints.contains(where: \.ready) {
+      statements.insert(OutsideClients.remoteMembers(of: input.own))
     }
   }
 
@@ -259,7 +313,8 @@ struct BorrowedEndpoints {
         ])
       }
       let prefix = "\(name.name)-starling-\(kind)-"
-      return input.parts.divide(backends, prefix: prefix, address: \.address).map { key, part in
+      let listed = backends.filter { $0.listing != .withheld }
+      return input.parts.divide(listed, prefix: prefix, address: \.address).map { key, part in
         DesiredObject(
           .endpointSlices, key, labels: labels,
           [
@@ -276,7 +331,8 @@ struct BorrowedEndpoints {
     .object([
       "addresses": [.string("\(backend.address)")],
       "conditions": [
-        "ready": .bool(backend.isReady), "serving": true, "terminating": .bool(!backend.isReady),
+        "ready": .bool(backend.listing == .ready), "serving": true,
+        "terminating": .bool(backend.listing == .reserve),
       ],
       "hostname": backend.hostname.map { .string($0) },
     ])

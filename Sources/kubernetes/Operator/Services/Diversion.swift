@@ -19,9 +19,16 @@ struct Diversion: Hashable, Sendable {
   var isSticky: Bool
   /// The selected endpoints of other clusters in the family of `address`, ascending.
   var targets: [IPEndpoint]
-  /// The Service's own ready endpoints, ascending, for clients outside of the slice. Empty if kube-proxy sends no
+  /// The Service's own serving endpoints, ascending, for clients outside of the slice. Empty if kube-proxy sends no
   /// connection to `targets`.
   var local: [IPEndpoint] = []
+  /// True if no own Pod serves, so that kube-proxy gets `targets`. Nodes then only go on with an earlier diversion, until
+  /// kube-proxy has caught up.
+  var isHandover = false
+
+  func hasPort(of other: Diversion) -> Bool {
+    (address, transport, port) == (other.address, other.transport, other.port)
+  }
 
   /// Returns the share to divert, so that this cluster's share is the policy's after kube-proxy has split the rest
   /// evenly; 0 if kube-proxy's split is right already.

@@ -34,7 +34,7 @@ struct ImportedEndpoints {
   ///   - derived: the name of their Service; `nil` for a headless service.
   ///   - isLocalOnly: true if Pods have no route to the endpoints of other clusters.
   func desired(derived: String?, owner: ObjectID, isLocalOnly: Bool = false) -> [DesiredObject] {
-    let offers = self.offers
+    let offers = offers(of: service.ports)
     var out: [DesiredObject] = []
     for export in service.exports where !isLocalOnly || export.cluster == cluster {
       guard let offer = offers[export.cluster], offer.isKept || canReach(export) else { continue }
@@ -61,7 +61,7 @@ struct ImportedEndpoints {
 
   /// The ports of the service for which endpoints of other clusters are selected.
   var remotePorts: [GatewayImport] {
-    let offers = self.offers
+    let offers = offers(of: service.ports + (slice.dns.ordinaryNames ? renumberedPorts : []))
     var targets: [GatewayImport.Key: Set<IPEndpoint>] = [:]
     for export in service.exports where export.cluster != cluster {
       guard let offer = offers[export.cluster], offer.isKept || canReach(export) else { continue }
@@ -83,6 +83,12 @@ struct ImportedEndpoints {
 
   // MARK: Ports
 
+  /// The exports' ports that the import has under another number. `BorrowedEndpoints` finds them by name.
+  private var renumberedPorts: [ServicePort] {
+    var taken = Set(service.ports.map(\.key))
+    return service.exports.flatMap(\.ports).filter { taken.insert($0.key).inserted }
+  }
+
   /// The ports of the service that one exporter offers.
   private struct Offer {
     /// The ports for which the exporter is selected.
@@ -98,14 +104,14 @@ struct ImportedEndpoints {
     reachability.canReach(export.cluster)
   }
 
-  /// The offers, keyed by cluster. Exporters are selected for each port, so a port that only a remote cluster exports
+  /// Returns the offers, keyed by cluster. Exporters are selected for each port, so a port that only a remote cluster exports
   /// is reached there, even if this cluster exports other ports.
-  private var offers: [String: Offer] {
+  private func offers(of ports: [ServicePort]) -> [String: Offer] {
     let whole = EndpointSelection(service, in: slice, reachability: reachability)
     let none = Offer(isKept: whole.keptLast)
     var out = Dictionary(
       service.exports.map { ($0.cluster, none) }, uniquingKeysWith: { a, _ in a })
-    for port in service.ports {
+    for port in ports {
       // A port that lost a conflict does not belong to the service, even if an endpoint answers on it. Exporters may
       // give one port different names.
       let offered = service.exports.map { export -> ServicePort? in
