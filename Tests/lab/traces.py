@@ -9,11 +9,11 @@ from .installed import NAMESPACE, kubectl
 from .kube.node import Node
 
 KINDS = ("namespaces,crds,clusterroles,clusterrolebindings,roles,rolebindings,configmaps,services,resourcequotas,"
-         "validatingadmissionpolicies,validatingadmissionpolicybindings")
+         "networkpolicies,validatingadmissionpolicies,validatingadmissionpolicybindings")
 CNI_FOLDERS = ("/etc/cni/net.d", "/opt/cni/bin")
 AGENT_FOLDERS = ("/var/lib/starling", "/run/starling")
 # What Kubernetes itself changes on a node, and the addresses that change when it boots.
-OF_KUBERNETES = re.compile(r"\bveth|\bcni0\b|^table ip6? kube-proxy$|fe80::.* dev eth0")
+OF_KUBERNETES = re.compile(r"\bveth|\bcni0\b|^table ip6? (kube-proxy|network-policies)$|fe80::.* dev eth0")
 
 
 def in_cluster(context: str) -> dict[tuple[str, str, str], object]:

@@ -10,6 +10,7 @@ from ..kubernetes_api import API, Kubeconfig
 from . import addons, cloud, components, images, kube_dns, network, programs, webhooks
 from .client import Client
 from .credentials import Credentials
+from .enforcer import Enforcer
 from .node import Node
 from .shell import LabError, run
 from .traits import JSON, Traits
@@ -24,6 +25,7 @@ class Cluster:
         self.traits, self.name, self.folder = traits, traits.name, folder
         self._number, self._wires = number, wires
         self._cloud: cloud.Cloud | None = None
+        self._enforcer: Enforcer | None = None
         self._webhooks: webhooks.Server | None = None
         (folder / "shared-volumes").mkdir(parents=True)
         wires.add_cluster(number)
@@ -91,6 +93,7 @@ class Cluster:
                 "busybox", "nslookup", "-type=A", "-timeout=1", "kubernetes.default.svc.cluster.local",
                 components.DNS_SERVICE))
             self._cloud = cloud.Cloud(self.traits, self.nodes, Client(kubeconfig), str(self.folder / "shared-volumes"))
+            self._enforcer = Enforcer(self.nodes, kubeconfig)
 
     def _add_objects(self) -> None:
         if types := [one for one in self.traits.objects if one["kind"] == "CustomResourceDefinition"]:
@@ -130,6 +133,8 @@ class Cluster:
     def close(self) -> None:
         if self._cloud:
             self._cloud.close()
+        if self._enforcer:
+            self._enforcer.close()
         for node in self._machines:
             node.power_off()
         if self._webhooks:
@@ -163,6 +168,8 @@ class Cluster:
         parts = [f"== cluster {self.name}"]
         if self._cloud and self._cloud.problem:
             parts.append(f"load balancers and volumes: {self._cloud.problem}")
+        if self._enforcer and self._enforcer.problem:
+            parts.append(f"NetworkPolicies: {self._enforcer.problem}")
         for question in ("get nodes,pods -A -o wide", "get events -A --field-selector=type=Warning",
                          "-n starling-system logs -l app.kubernetes.io/component=peer --prefix --ignore-errors "
                          "--tail=30"):

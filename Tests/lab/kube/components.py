@@ -6,7 +6,7 @@ docs/cri/config.md and docs/hosts.md."""
 import json
 import shutil
 
-from . import images, network, programs, registry
+from . import enforcer, images, network, programs, registry
 from .credentials import Credentials
 from .node import Node
 from .traits import Traits
@@ -87,7 +87,9 @@ def add_pod_network(node: Node, traits: Traits, others: list[Node]) -> None:
             type nat hook postrouting priority srcnat + 5;
             oifname eth0 ip saddr {pod_range(traits, node)} ip daddr != {traits.pod_prefix}.0.0/16 masquerade
         }}
-    }}\n""")
+    }}
+    include "{enforcer.FILE}"\n""")
+    node.write(enforcer.FILE, "")
     if traits.cni.bypasses_node:
         _bypass_node(node, traits, routes)
 

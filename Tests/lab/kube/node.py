@@ -136,6 +136,9 @@ class Node:
             raise LabError(f"the node {self.name} is powered off")
         return run(*self.command(*words))
 
+    def load_rules(self, script: str) -> None:
+        run(*self.command("nft", "-f", "-"), text=script)
+
     def ctr(self, *words: object) -> str:
         return self.run("ctr", f"--address={self.runtime_socket}", "--namespace=k8s.io", *words)
 
