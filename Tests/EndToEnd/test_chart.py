@@ -236,6 +236,18 @@ class Chart(unittest.TestCase):
         left_out = set(self.objects()) - set(self.objects({"priorityQuota": False}))
         self.assertEqual(left_out, {("ResourceQuota", NAMESPACE, "starling-priority")})
 
+    def test_the_network_policy_opens_only_our_pods_and_can_be_left_out(self):
+        key, objects = ("NetworkPolicy", NAMESPACE, "starling"), self.objects()
+        self.assertEqual(set(objects) - set(self.objects({"networkPolicy": False})), {key})
+        labels = objects[key]["spec"]["podSelector"]["matchLabels"].items()
+        for kind, name in (("StatefulSet", "starling"), ("Deployment", "starling-names")):
+            self.assertLessEqual(labels, objects[kind, NAMESPACE, name]["spec"]["template"]["metadata"]["labels"].items())
+
+    def test_annotations_of_pods_keep_that_for_the_autoscaler(self):
+        peers = self.objects({"peer": {"podAnnotations": {"a": "b"}}})["StatefulSet", NAMESPACE, "starling"]
+        self.assertEqual(peers["spec"]["template"]["metadata"]["annotations"],
+                         {"a": "b", "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes": "data"})
+
     def test_the_peer_may_edit_the_config_maps_of_the_values(self):
         def writable(objects):
             rules = objects["Role", "kube-system", "starling-dns"]["rules"]
@@ -257,7 +269,7 @@ class Chart(unittest.TestCase):
 
     def test_the_values_of_an_earlier_chart_are_enough(self):
         """`helm upgrade --reuse-values` replaces the defaults with those of the installed chart."""
-        absent = dict.fromkeys(("mcsTypes", "dataPath", "priorityQuota", "allowedAnnotations", "dns", "gateways"))
+        absent = dict.fromkeys(("mcsTypes", "dataPath", "priorityQuota", "networkPolicy", "allowedAnnotations", "dns", "gateways"))
         absent["peer"] = {"service": {"protocols": None, "followAddress": None}}
         self.assertEqual(self.objects(absent), self.objects())
 

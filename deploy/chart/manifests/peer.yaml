@@ -47,6 +47,8 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: starling, app.kubernetes.io/component: peer, app.kubernetes.io/part-of: starling}
+      # Where `data` is an emptyDir, cluster-autoscaler would never remove the Pod's node.
+      annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data}
     spec:
       serviceAccountName: starling
       enableServiceLinks: false

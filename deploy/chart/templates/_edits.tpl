@@ -107,7 +107,7 @@
 {{- $pod := .template.spec }}
 {{- range $pod.containers }}{{ $_ := set . "image" (index $.images .image) }}{{ end }}
 {{- with .values.nodeSelector }}{{ $_ := set $pod "nodeSelector" (mergeOverwrite $pod.nodeSelector .) }}{{ end }}
-{{- with .values.podAnnotations }}{{ $_ := set $.template.metadata "annotations" . }}{{ end }}
+{{- with .values.podAnnotations }}{{ $_ := set $.template.metadata "annotations" (mergeOverwrite ($.template.metadata.annotations | default dict) .) }}{{ end }}
 {{- end }}
 
 {{- /* Adds tolerations and rules of affinity to those of a Pod. */}}

@@ -19,9 +19,16 @@ struct GatewayPodTemplate: Hashable, Sendable {
   /// The lifetime of the token. The kubelet renews the token before it expires.
   static let tokenSeconds: Int64 = 3607
 
+  /// Without it cluster-autoscaler never removes the Pod's node (`HasBlockingLocalStorage` in kubernetes/autoscaler).
+  private static let annotations: JSON = [
+    "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes": "run,tun"
+  ]
+
   var json: JSON {
     [
-      "metadata": ["labels": .texts(GatewayWorkloads.labels(replica))],
+      "metadata": [
+        "labels": .texts(GatewayWorkloads.labels(replica)), "annotations": Self.annotations,
+      ],
       "spec": [
         "serviceAccountName": .string(GatewayWorkloads.serviceAccount),
         "automountServiceAccountToken": false, "enableServiceLinks": false,
