@@ -88,7 +88,7 @@ import Testing
     }
     #expect(admitted("ingress") == ["10.2.0.0/16", "192.168.2.0/24"])
     #expect(admitted("egress") == admitted("ingress") && said(planner(world)).isEmpty)
-    declare("b", pods: ["10.0.0.0/14"], nodes: ["0.0.0.0/0", "169.254.0.0/16"], in: &world)
+    declare("b", pods: ["10.0.0.0/14"], nodes: ["128.0.0.0/1", "169.254.0.0/16"], in: &world)
     #expect(admitted("egress") == ["10.0.0.0/16", "10.2.0.0/15"])
     #expect(said(planner(world)) == ["blue MemberIsolated"])
   }
@@ -153,6 +153,15 @@ import Testing
         "all IsolationWidened", "everywhere IsolationWidened", "one PolicyWidened",
         "starling-blue IsolationWidened", "web PolicyWidened", "world IsolationWidened",
       ])
+    put("deny", ["policyTypes": ["Egress"]])
+    for name in ["shop", "ingress"] {
+      let peer: JSON = [
+        "namespaceSelector": ["matchLabels": ["kubernetes.io/metadata.name": .string(name)]]
+      ]
+      put("from-\(name)", ["policyTypes": ["Ingress"], "ingress": [["from": [peer]]]])
+    }
+    let warned = planner(world).statements.filter { $0.reason == "PolicyWidened" && $0.isWarning }
+    #expect(warned.map(\.about.key.name) == ["deny", "from-shop", "one"])
   }
 
   @Test(arguments: [SliceOverlay.service, .pod, .none])

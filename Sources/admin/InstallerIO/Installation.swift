@@ -184,8 +184,10 @@ public struct Installation: Sendable {
     // Admission refuses Pods until their rights and quotas exist.
     let workloads = objects.filter { Rollout.workloads.contains($0.type) }
     try await client.apply(
-      manifests: objects.filter { $0.type != .namespaces && !workloads.contains($0) } + [options],
-      progress)
+      objects.filter {
+        ![.namespaces, .networkPolicies].contains($0.type) && !workloads.contains($0)
+      } + [options])
+    try await client.addPolicies(of: objects, isUpgrade: false, progress)
     try await client.apply(workloads)
     // The cluster's DNS takes its time to read what was changed.
     let zones = genesis.zones + [NameRules.clustersetZone]

@@ -24,6 +24,7 @@ struct Rollout: Sendable {
 
   /// Throws as soon as a new Pod cannot run or tunnels are lost.
   func upgrade(to revision: Revision, ignoringLoss: Bool) async throws {
+    try await client.addPolicies(of: revision.objects, isUpgrade: true, progress)
     try await startStandby(or: revision)
     try await apply(revision, LossDetector(before: ignoringLoss ? [] : try await reports()))
   }
@@ -49,7 +50,7 @@ struct Rollout: Sendable {
     var detector = detector
     let images = revision.images
     try await client.apply(
-      manifests: revision.objects.filter { !Self.workloads.contains($0.type) }, progress)
+      revision.objects.filter { !Self.workloads.contains($0.type) && $0.type != .networkPolicies })
     for (type, name) in zip(Self.workloads, ["node agents", "standby name servers", "peers"]) {
       for workload in revision.objects where workload.type == type {
         try await client.apply(workload)

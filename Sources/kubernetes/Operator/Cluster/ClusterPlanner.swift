@@ -61,11 +61,10 @@ public struct ClusterPlanner: Sendable {
         || ($0.type == .services && isRead($0.key, view))
         || ($0.type == .slices && view.slices[$0.key.name]?.isolation.enabled == true)
     }
-    let oldPorts = exchange(
-      &ports,
-      with: view.slices.compactMapValues { [configuration] in
-        IsolationPorts($0, cluster: configuration.cluster)
-      })
+    let oldPorts = ports
+    if isViewChanged || !services.planned.isEmpty {
+      ports = view.slices.compactMapValues { IsolationPorts($0, cluster: configuration.cluster) }
+    }
     statements = nil
     guard
       isStale || isConcerned || isViewChanged || !services.readdressed.isEmpty

@@ -11,7 +11,7 @@ extension NetworkPolicyPlanner {
       + isolated.flatMap { statements(about: $0) + closedPorts(in: $0) }
   }
 
-  /// Policies add up, so each widens the others. No rule tells whether its author meant "only these" or "these too".
+  /// Policies add up, so each widens the others.
   private func statement(about policy: K8s.NetworkPolicy) -> Statement? {
     guard !ObjectDiffer.isOurs(policy.object),
       let slice = namespaces[policy.namespace].flatMap({ view.slices[$0] })
@@ -37,17 +37,28 @@ extension NetworkPolicyPlanner {
         "this policy allows all traffic into or out of a namespace of the isolated slice \(slice.name). \(accept)"
       )
     }
-    if hasLinks(slice) {
-      return warning(
-        "PolicyWidened",
-        "the Pods of slice \(slice.name) reach each other through slice0, where no NetworkPolicy applies. "
-          + "\(accept); otherwise use overlay service")
+    guard slice.isolation.enabled || hasLinks(slice) else { return nil }
+    let note =
+      hasLinks(slice)
+      ? "the Pods of slice \(slice.name) reach each other through slice0, where no NetworkPolicy applies. \(accept); otherwise use overlay service"
+      : "the isolation of slice \(slice.name) allows traffic with the whole slice, also where this policy does not. \(accept); otherwise turn isolation.enabled off"
+    return Statement(
+      policy.object, .networkPolicies, isWarning: restricts(policy.object.spec, within: slice),
+      reason: "PolicyWidened", note: note)
+  }
+
+  /// Whether a policy denies a direction or chooses among the slice's Pods. One that names only outsiders is most likely an
+  /// exception from the isolation.
+  private func restricts(_ spec: JSON, within slice: SliceView) -> Bool {
+    [("Ingress", "from"), ("Egress", "to")].contains { type, peers in
+      let rules = spec[type.lowercased()]?.array ?? []
+      if rules.isEmpty { return spec["policyTypes"]?.array?.contains(.string(type)) == true }
+      return rules.flatMap { $0[peers]?.array ?? [] }.contains { peer in
+        guard let selector = peer["namespaceSelector"] else { return peer["podSelector"] != nil }
+        return selector.at("matchLabels", Self.nameLabel)?.string.flatMap { namespaces[$0] }
+          == slice.name
+      }
     }
-    guard slice.isolation.enabled else { return nil }
-    return warning(
-      "PolicyWidened",
-      "the isolation of slice \(slice.name) allows traffic with the whole slice, also where this policy does not. "
-        + "\(accept); otherwise turn isolation.enabled off")
   }
 
   /// Whether the slice's Pods have a link that the CNI does not know.

@@ -104,7 +104,7 @@ struct NetworkPolicyPlanner {
   }
 
   /// The server puts this label on every namespace.
-  private static let nameLabel = "kubernetes.io/metadata.name"
+  static let nameLabel = "kubernetes.io/metadata.name"
 
   private static func rule(_ direction: String, _ peers: [JSON], _ ports: [PolicyPort]) -> JSON {
     let list = ports.map { port -> JSON in
