@@ -31,9 +31,12 @@ private struct SpreadWorld {
 
   mutating func set(_ count: Int) { (own.count, own.replicas, own.ready) = (count, count, count) }
 
-  mutating func report(_ cluster: String, ready: Int, share: Int = 2) {
+  mutating func report(
+    _ cluster: String, ready: Int, share: Int = 2, pods: ReplicaReport.Pods? = .running
+  ) {
     var report = ReplicaReport(.scaling)
     (report.cap, report.replicas, report.ready, report.share) = (10, share, ready, share)
+    report.pods = pods
     world.set("slice/blue/replicas/\(cluster)/shop/web", report.register, in: .slice("blue"))
   }
 
@@ -111,6 +114,129 @@ private struct SpreadWorld {
     spread.own.fitting = nil
     spread.run(for: 1)
     #expect(spread.published?.ceiling == nil)
+  }
+
+  @Test func aFullClusterAsksOnlyForItsCeilingUntilItsRolloutIsSeenComplete() throws {
+    var spread = try SpreadWorld()
+    (spread.own.fitting, spread.own.ready) = (1, 1)
+    #expect(spread.run(for: 95) == 2)
+    spread.own.rollout = .init(oldPods: 1, maxUnavailable: 1)
+    #expect(spread.run(for: 1) == 1)
+    spread.own.fitting = nil
+    spread.world.restart()
+    #expect(spread.run(for: 20) == 1 && spread.published?.ceiling == 1)
+    spread.own.rollout = nil
+    #expect(spread.run(for: 10) == 1)
+    #expect(spread.run(for: 1) == 2 && spread.published?.ceiling == 1)
+  }
+
+  @Test func aFailedRolloutAsksForTheWholeShareUntilItIsUndone() throws {
+    var spread = try SpreadWorld()
+    (spread.own.fitting, spread.own.ready) = (1, 1)
+    spread.run(for: 95)
+    spread.own.rollout = .init(oldPods: 1, maxUnavailable: 0)
+    spread.own.rollout?.hasUnreadyPods = true
+    #expect(spread.run(for: 2) == 1)
+    spread.own.rollout?.isOverdue = true
+    #expect(spread.run(for: 1) == 2)
+    spread.own.ready = 1
+    spread.own.rollout?.isOverdue = false
+    #expect(spread.run(for: 100) == 2)
+    spread.own.rollout?.revision = "3"
+    #expect(spread.run(for: 1) == 1)
+  }
+
+  @Test func minReadySecondsAreNoFailure() throws {
+    var spread = try SpreadWorld()
+    (spread.own.ready, spread.own.readyDelay) = (0, .seconds(30))
+    spread.run(for: 120)
+    #expect(spread.published?.pods == .untried)
+    spread.run(for: 1)
+    #expect(spread.published?.pods == .failing)
+  }
+
+  @Test func aVersionThatFitsNowhereLowersNoCount() throws {
+    var spread = try SpreadWorld()
+    spread.own.rollout = .init(oldPods: 1, maxUnavailable: 1)
+    (spread.own.fitting, spread.own.ready) = (1, 1)
+    #expect(spread.run(for: 100) == 2)
+    #expect(spread.published?.ceiling == nil && spread.published?.pods == .failing)
+  }
+
+  @Test func aBlockedRolloutGivesUpOnePodAfterItsReplacementIsReady() throws {
+    var spread = try SpreadWorld()
+    spread.own.rollout = .init(oldPods: 2, maxUnavailable: 0, isBlocked: true)
+    #expect(spread.run(for: 120) == 2 && spread.published?.pods == .blocked)
+    for cluster in ["b", "c"] { spread.report(cluster, ready: 3, share: 3) }
+    #expect(spread.run(for: 12) == 1)
+    spread.world.restart()
+    #expect(spread.run(for: 120) == 1)
+    spread.own.rollout?.hasUnreadyPods = true
+    #expect(spread.run(for: 92) == 1 && spread.published?.pods == .failing)
+  }
+
+  @Test func aCrashLoopFailsAlthoughItsPodsAreReadyNowAndThen() throws {
+    var spread = try SpreadWorld()
+    for _ in 0..<6 {
+      spread.own.ready = 0
+      spread.run(for: 17)
+      spread.own.ready = 2
+      spread.run(for: 3)
+    }
+    spread.world.restart()
+    #expect(spread.run(for: 2) == 2 && spread.published?.working == 0)
+    spread.run(for: 10)
+    #expect(spread.published?.pods == .running && spread.published?.working == nil)
+  }
+
+  @Test func aLongRolloutThatMakesProgressDoesNotFail() throws {
+    var spread = try SpreadWorld()
+    spread.own.ready = 1
+    for oldPods in [1, 0] {
+      spread.own.rollout = .init(oldPods: oldPods, maxUnavailable: 1)
+      spread.run(for: 80)
+      #expect(spread.published?.pods == .untried)
+    }
+  }
+
+  @Test(arguments: [false, true])
+  func aMissingClaimIsALackOfRoomOnlyForAnOlderRelease(hasOlder: Bool) throws {
+    var spread = try SpreadWorld()
+    if hasOlder { spread.report("b", ready: 2, pods: nil) }
+    (spread.own.fitting, spread.own.ready, spread.own.lacksClaim) = (0, 0, true)
+    spread.run(for: 92)
+    #expect(
+      [spread.published?.ceiling, spread.published?.working] == (hasOlder ? [0, nil] : [nil, 0]))
+  }
+
+  @Test func anAutoscalerThatCameToAStandbyIsTurnedOn() throws {
+    var spread = try SpreadWorld {
+      ($0.order, $0.shrinkAfter) = ([.cluster("b"), .rest], .seconds(10))
+    }
+    spread.report("b", ready: 6, share: 6)
+    #expect(spread.run(for: 15) == 0)
+    spread.own.state = .autoscalerOff
+    spread.world.restart()
+    #expect(spread.run(for: 5) == 0 && spread.published?.state == .scaling)
+    spread.world.set("cluster/b", ClusterAdmission(isDrained: true).value)
+    #expect(spread.run(for: 1) == 3)
+  }
+
+  @Test func anAutoscalerThatAPersonTurnedOffStaysOff() throws {
+    var spread = try SpreadWorld()
+    spread.set(0)
+    spread.own.state = .autoscalerOff
+    #expect(spread.run(for: 5) == 0)
+    spread.world.restart()
+    #expect(spread.run(for: 5) == 0 && spread.published?.state == .autoscalerOff)
+  }
+
+  @Test func replacedAutoscalersAreNoContest() throws {
+    var spread = try SpreadWorld()
+    for number in 0..<5 {
+      (spread.own.target, spread.own.count) = ("uid-\(number)", 1)
+      #expect(spread.run(for: 3) == 2)
+    }
   }
 
   @Test func aDrainedClusterEmptiesWhenTheOthersAreReady() throws {

@@ -100,6 +100,52 @@ import Testing
     #expect(patches().isEmpty && workload?.state == .autoscalerOff)
   }
 
+  private mutating func set(_ field: String, of type: ResourceType, _ value: JSON) throws {
+    var object = try #require(objects[ObjectID(type, key)])
+    object.json["metadata"]?[field] = value
+    objects.put(object, type)
+  }
+
+  @Test mutating func anAutoscalerOfAnotherControllerIsLeftAlone() throws {
+    put(.workloads, cap: "9", spec: .empty)
+    put(
+      .autoscalers, cap: "9",
+      spec: ["scaleTargetRef": ["kind": "Deployment", "name": "web"], "maxReplicas": 8])
+    try set("ownerReferences", of: .autoscalers, [["kind": "ScaledObject", "controller": true]])
+    #expect(patches().isEmpty && workload?.state == .autoscalerManaged)
+  }
+
+  @Test mutating func theLabelWinsOverAnAnnotationThatAnUndoRestored() throws {
+    put(.workloads, cap: "20", spec: .empty)
+    #expect(pass().events.contains { $0["reason"] == "SpreadCap" })
+    try set("labels", of: .workloads, .texts([Spread.consent: "5"]))
+    #expect(workload?.cap == 5 && !pass().events.contains { $0["reason"] == "SpreadCap" })
+  }
+
+  @Test(
+    arguments: [
+      (.empty, 1), (["paused": true], nil), (["strategy": ["type": "Recreate"]], 7),
+      (["strategy": ["rollingUpdate": ["maxUnavailable": 0]]], 0),
+      (["strategy": ["rollingUpdate": ["maxUnavailable": "10%", "maxSurge": 0]]], 1),
+    ] as [(JSON, Int?)])
+  mutating func aRolloutIsReadWithItsStrategy(given: JSON, maxUnavailable: Int?) {
+    var spec = given
+    spec["replicas"] = 7
+    put(
+      .workloads, cap: "9", spec: spec,
+      status: ["replicas": 7, "updatedReplicas": 2, "availableReplicas": 7])
+    #expect(workload?.rollout == maxUnavailable.map { .init(oldPods: 5, maxUnavailable: $0) })
+  }
+
+  @Test(arguments: [
+    ("NodePort", "web", true), ("NodePort", "api", false), ("ClusterIP", "web", false),
+  ])
+  mutating func outsideClientsAreFoundByTheSelector(type: String, app: String, isFound: Bool) {
+    put(.workloads, cap: "9", spec: ["template": ["metadata": ["labels": ["app": "web"]]]])
+    put(.services, cap: nil, spec: ["type": .string(type), "selector": ["app": .string(app)]])
+    #expect(workload?.hasOutsideClients == isFound)
+  }
+
   @Test(arguments: [
     ("forbidden: exceeded quota: pods, requested", 3), ("violates PodSecurity", nil),
   ])

@@ -222,6 +222,61 @@ import Testing
     #expect(counts(found) == [1, 4, 4] && found.asked(of: "a") == 3 && found.asked(of: "b") == 4)
   }
 
+  private func member(
+    _ cluster: String, pods: ReplicaReport.Pods, cap: Int = 100, ready: Int = 0
+  ) -> SpreadShares.Member {
+    var out = member(cluster, cap: cap, running: ready)
+    out.report?.pods = pods
+    out.report?.working = pods == .failing ? ready : nil
+    #expect(out.report.flatMap { ReplicaReport($0.register) } == out.report)
+    return out
+  }
+
+  @Test func failingReplicasMoveWithinTheCapsToWhereTheyRun() {
+    let found = shares(
+      9,
+      [
+        member("a", pods: .failing), member("b", pods: .running, cap: 5, ready: 3),
+        member("c", pods: .untried),
+      ])
+    #expect(counts(found) == [1, 5, 3] && found.stranded == 1)
+    #expect(["a", "b", "c"].map(found.asked) == [3, 5, 3])
+  }
+
+  @Test(arguments: [ReplicaReport.Pods.untried, .failing])
+  func aStandbyTriesOnePodAndGetsNoShare(pods: ReplicaReport.Pods) {
+    let found = shares(4, [member("a", pods: .failing), member("b", pods: pods)]) {
+      $0.order = [.cluster("a"), .rest]
+    }
+    #expect(counts(found) == [4, 0] && ["a", "b"].map(found.asked) == [4, 1])
+    let status = SpreadStatus(slice: "blue", found, hold: nil)
+    #expect(status.reason == .podsFailing && status.isStuck)
+  }
+
+  @Test func anOlderReleaseKeepsTheShareThatItComputesItself() {
+    let (failing, old) = (member("a", pods: .failing), member("b", running: 5))
+    #expect(counts(shares(9, [failing, old, member("c", pods: .running)])) == [0, 3, 6])
+    let status = SpreadStatus(slice: "blue", shares(8, [failing, old]), hold: nil)
+    #expect(counts(status.shares) == [4, 4] && status.message.contains("b: its release"))
+  }
+
+  @Test func theCureOfAMissingConsentNamesGitAndWhatTheReleaseReads() {
+    var members = [member("a", .noConsent), member("b", .noConsent)]
+    members[0].report?.pods = .untried
+    let cures = SpreadStatus(slice: "blue", shares(2, members), hold: nil).hindered.map(\.cure)
+    #expect(cures.map { $0.contains("shop label") } == [true, false])
+    #expect(cures.allSatisfy { $0.contains("in Git") })
+  }
+
+  @Test func anUnconfirmedPeerThatShouldTakeOverIsStuck() {
+    let stuck = [SpreadShares.Member.Presence.present, .lost].map {
+      SpreadStatus(
+        slice: "blue", shares(2, [member("a"), member("b", running: 2, $0)]), hold: .unconfirmed
+      ).isStuck
+    }
+    #expect(stuck == [false, true])
+  }
+
   @Test func replicasWithoutConsentCountAndLeaveTheMinimums() {
     #expect(counts(shares(9, [member("a", .noConsent, running: 5), member("b")])) == [5, 4])
     let liar = member("a", .noConsent, running: Spread.replicaLimit)

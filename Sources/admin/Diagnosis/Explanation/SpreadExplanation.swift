@@ -48,9 +48,12 @@ extension Explanation {
     guard isMet else { return }
     proof = "\(status.ready) of \(spread.replicas) replicas are ready"
     add(
-      status.ready >= spread.replicas ? .passed : .warning, "the Pods are ready",
+      status.reason == .ready ? .passed : status.reason == .podsFailing ? .failed : .warning,
+      "the Pods are ready",
       "\(status.ready) of \(spread.replicas)",
-      fix: "Pods that crash do not move. See: kubectl -n \(spread.deployment.namespace) get pods")
+      fix:
+        "Pods that fail move only to a cluster in which they run. See: kubectl -n \(spread.deployment.namespace) get pods"
+    )
   }
 
   /// Returns the cap or maximum that keeps a cluster from running missing replicas, and the cure.
@@ -60,15 +63,16 @@ extension Explanation {
     let (spread, shares) = (status.spread, status.shares)
     guard [.noRoom, .capsTooLow].contains(status.reason), let limit = shares.limits[member.cluster]
     else { return nil }
-    guard limit == member.report?.cap else {
+    guard let report = member.report, limit == report.cap else {
       return ("perCluster.max limits it", "Raise perCluster.max in the entry.")
     }
     let wanted = limit + max(1, spread.replicas - shares.total)
     let isAtMaximum = limit == spread.perCluster.upperBound
     return (
       isAtMaximum ? "its cap and perCluster.max limit it" : "its cap limits it",
-      "In \(member.cluster): kubectl -n \(spread.deployment.namespace) annotate --overwrite deployment "
-        + "\(spread.deployment.name) \(Spread.consent)=\(wanted). An HPA's annotation and maxReplicas count too."
+      "In \(member.cluster): "
+        + status.consentCure(wanted, on: "deployment \(spread.deployment.name)", for: report)
+        + ". An HPA's cap and maxReplicas count too."
         + (isAtMaximum ? " Raise perCluster.max in the entry as well." : "")
     )
   }
@@ -94,7 +98,11 @@ extension Explanation {
       running,
     ]
     guard status.hold == nil, member.presence == .present else { return out }
-    if asked > shares[cluster] { out.append("it asks for \(asked) until there is room") }
+    if min(asked, report.replicas) > shares[cluster] {
+      out.append(
+        "it asks for \(min(asked, report.replicas)) "
+          + (report.ceiling == nil ? "to see whether they run" : "until there is room"))
+    }
     if report.replicas > asked {
       let needed = min(report.replicas, shares.needed(of: cluster))
       out.append(

@@ -12,6 +12,11 @@ extension K8s {
     public var minReplicas: Int64 { object.spec["minReplicas"]?.integer ?? 1 }
     public var maxReplicas: Int64 { object.spec["maxReplicas"]?.integer ?? 0 }
 
+    /// True if a controller owns it. KEDA, for one, replaces an HPA whose spec has changed (controllers/keda/hpa.go).
+    public var hasController: Bool {
+      object.metadata.items("ownerReferences").contains { $0["controller"]?.bool == true }
+    }
+
     /// The Deployment that it scales; `nil` for a target of another kind.
     public var deployment: ObjectKey? {
       guard let target = object.spec["scaleTargetRef"], target["kind"] == "Deployment" else {

@@ -51,6 +51,17 @@ extension K8s {
       }
     }
 
+    /// True if the scheduler waits for a claim that is missing, unbound or being deleted (`PreFilter` of its plugin
+    /// `VolumeBinding`).
+    public var waitsForClaim: Bool {
+      StatusCondition.all(in: object.status).contains {
+        $0.type == "PodScheduled"
+          && $0.message.lowercased().split(separator: " ").contains {
+            $0.hasPrefix("persistentvolumeclaim")
+          }
+      }
+    }
+
     /// The Pod's Deployment. Its ReplicaSets are named after it and their template's hash (`getNewReplicaSet` in
     /// pkg/controller/deployment).
     public var deployment: ObjectKey? {

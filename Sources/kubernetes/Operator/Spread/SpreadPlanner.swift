@@ -42,17 +42,24 @@ struct SpreadPlanner: Sendable {
   /// Each request names the version that its count was computed from, so a stale view changes nothing.
   func actions(_ orders: [ScaleOrder], _ objects: ClusterObjects) -> [ObjectDiffer.Action] {
     orders.compactMap { order in
-      let key = Self.key(order.deployment)
-      let id =
-        reader.autoscalers[key].map { ObjectID(.autoscalers, $0) } ?? ObjectID(.workloads, key)
-      guard let version = objects[id]?.resourceVersion else { return nil }
+      let id = reader.target(of: Self.key(order.deployment), in: objects)
+      guard let object = objects[id] else { return nil }
+      let version = object.resourceVersion
       let field = id.type == .autoscalers ? "minReplicas" : "replicas"
       let patch: JSON = [
         "metadata": ["resourceVersion": .string(version)],
         "spec": .object([field: .integer(Int64(order.count))]),
       ]
+      var request = APIRequest.mergePatch(id, patch)
+      // Helm 4 refuses a chart that would set the count back, and says no more than the name of the field's manager.
+      if object.annotations[WorkloadReader.helmRelease] != nil {
+        let manager = "starling (a spread sets \(field): leave it out of the chart)"
+        request = APIRequest(
+          .patch, path: APIPath.object(id), query: [("fieldManager", manager)],
+          contentType: APIRequest.mergePatch, body: patch)
+      }
       return ObjectDiffer.Action(
-        id: id, kind: .update, request: .mergePatch(id, patch), resourceVersion: version)
+        id: id, kind: .update, request: request, resourceVersion: version)
     }
   }
 
@@ -77,6 +84,24 @@ struct SpreadPlanner: Sendable {
       if !own.isDrained, let obstacle = status.obstacle(of: own) {
         say("SpreadLimited", "\(obstacle.text). \(obstacle.cure)", isWarning: true)
       }
+      guard own.report?.state == .scaling else { continue }
+      if object.labels[Spread.consent] == nil, let cap = object.annotations[Spread.consent] {
+        say(
+          "SpreadCap",
+          "the annotation \(Spread.consent) allows \(cap) replicas. `kubectl rollout undo` restores older annotations; "
+            + "a label of that name stays", isWarning: false)
+      }
+      if status.hold == nil, status.spread.replicas > 0,
+        let service = reader.entrance(of: K8s.Deployment(object)),
+        reader.target(of: object.key, in: objects).type == .workloads,
+        status.shares.asked(of: cluster) == 0
+      {
+        let cure = own.isDrained ? "End the drain" : "Give this cluster a share with perCluster.min"
+        say(
+          "SpreadEmptiesService",
+          "a share of 0 leaves the Service \(service) without these Pods, and its outside clients do not reach other "
+            + "clusters. \(cure), or send those clients elsewhere.", isWarning: true)
+      }
     }
     return out
   }
@@ -90,7 +115,8 @@ struct SpreadPlanner: Sendable {
           message: "\(stuck.spread.deployment): \(stuck.message)")
       }
       for status in statuses {
-        for member in status.shares.members where member.report?.state != .scaling {
+        for member in status.shares.members
+        where member.report?.state != .scaling || member.report?.working != nil {
           guard let obstacle = status.obstacle(of: member), !member.isDrained else { continue }
           return Condition(
             "Spread", false, reason: status.state(of: member),

@@ -7,18 +7,27 @@ internal import Slices
 struct WorkloadReader: Sendable {
   /// They run while there is a spread, and work only with the role `starling-spread`.
   static var watches: [WatchConfiguration] {
-    let consent = ["metadata", "annotations", Spread.consent]
+    let marks = [
+      ["metadata", "labels", Spread.consent], ["metadata", "annotations", Spread.consent],
+      ["metadata", "annotations", helmRelease],
+    ]
     let keeps: [(ResourceType, [[String]])] = [
       (
         .workloads,
-        [
-          consent, ["spec", "replicas"], ["status", "replicas"], ["status", "availableReplicas"],
-          ["status", "conditions"],
+        marks + [
+          ["metadata", "annotations", K8s.Deployment.revision], ["spec", "minReadySeconds"],
+          ["spec", "replicas"], ["spec", "paused"], ["spec", "strategy"],
+          ["spec", "template", "metadata", "labels"], ["status", "replicas"],
+          ["status", "updatedReplicas"],
+          ["status", "availableReplicas"], ["status", "conditions"],
         ]
       ),
       (
         .autoscalers,
-        [consent, ["spec", "scaleTargetRef"], ["spec", "minReplicas"], ["spec", "maxReplicas"]]
+        marks + [
+          ["metadata", "ownerReferences"], ["spec", "scaleTargetRef"], ["spec", "minReplicas"],
+          ["spec", "maxReplicas"],
+        ]
       ),
       (
         .unscheduledPods,
@@ -37,25 +46,58 @@ struct WorkloadReader: Sendable {
   }
 
   static let types = watches.map(\.type)
+  /// Helm puts this annotation on the objects of a release.
+  static let helmRelease = "meta.helm.sh/release-name"
 
   /// The autoscaler of each Deployment that has one.
-  private(set) var autoscalers: [ObjectKey: ObjectKey] = [:]
+  private var autoscalers: [ObjectKey: ObjectKey] = [:]
   /// The number of unschedulable Pods of each Deployment.
   private var unschedulable: [ObjectKey: Int] = [:]
+  private var lackingClaims: Set<ObjectKey> = []
+  /// The selectors of the Services with outside clients, keyed by namespace and name.
+  private var entrances: [String: [String: [String: String]]] = [:]
 
   mutating func update(_ objects: ClusterObjects, changed: Changes<ObjectID>) {
     if changed.contains(where: { $0.type == .autoscalers }) {
       autoscalers = objects.list(K8s.Autoscaler.self).reduce(into: [:]) { all, autoscaler in
-        if let key = autoscaler.deployment { all[key] = all[key] ?? autoscaler.key }
+        guard let key = autoscaler.deployment else { return }
+        if all[key] == nil || autoscaler.hasController { all[key] = autoscaler.key }
       }
     }
     if changed.contains(where: { $0.type == .unscheduledPods }) {
-      unschedulable = objects.all(.unscheduledPods).map(K8s.Pod.init).reduce(into: [:]) {
-        if $1.isUnschedulable, !$1.isTerminating, let key = $1.deployment {
-          $0[key, default: 0] += 1
-        }
+      (unschedulable, lackingClaims) = ([:], [])
+      for pod in objects.all(.unscheduledPods).map(K8s.Pod.init) {
+        guard pod.isUnschedulable, !pod.isTerminating, let key = pod.deployment else { continue }
+        unschedulable[key, default: 0] += 1
+        if pod.waitsForClaim { lackingClaims.insert(key) }
       }
     }
+    if case .all = changed { entrances = [:] }
+    for id in changed.elements(or: Set(objects.all(.services).map { ObjectID(.services, $0.key) }))
+    where id.type == .services {
+      entrances[id.key.namespace, default: [:]][id.key.name] = objects.get(K8s.Service.self, id.key)
+        .flatMap {
+          $0.isReachedFromOutside && $0.hasSelector ? $0.object.spec["selector"]?.texts : nil
+        }
+      if entrances[id.key.namespace]?.isEmpty == true { entrances[id.key.namespace] = nil }
+    }
+  }
+
+  /// Returns the name of the first Service through which outside clients reach a Deployment's Pods.
+  func entrance(of deployment: K8s.Deployment) -> String? {
+    let labels = deployment.podLabels
+    return entrances[deployment.namespace]?.filter { $0.value.allSatisfy { labels[$0] == $1 } }.keys
+      .min()
+  }
+
+  /// Returns the object that has the count: the autoscaler, unless there is none or 0 replicas have turned it off ("Implicit
+  /// maintenance-mode deactivation" in the documentation of horizontal Pod autoscaling).
+  func target(of key: ObjectKey, in objects: ClusterObjects) -> ObjectID {
+    let own = ObjectID(.workloads, key)
+    guard let autoscaler = autoscalers[key].flatMap({ objects.get(K8s.Autoscaler.self, $0) }),
+      autoscaler.minReplicas == 0 || objects[own].map(K8s.Deployment.init)?.replicas != 0
+    else { return own }
+    return ObjectID(.autoscalers, autoscaler.key)
   }
 
   /// Returns `nil` until the objects are known.
@@ -74,34 +116,64 @@ struct WorkloadReader: Sendable {
     let cap = Self.cap(of: deployment)
     var out = LocalDeployment(
       cap != nil
-        ? .scaling : deployment.annotations[Spread.consent] == nil ? .noConsent : .invalidCap)
+        ? .scaling : Self.consent(of: deployment) == nil ? .noConsent : .invalidCap)
     (out.cap, out.replicas) = (cap ?? 0, Int(deployment.replicas))
     // The status lags behind a count that was just lowered.
     (out.count, out.ready) = (out.replicas, min(out.replicas, Int(deployment.availableReplicas)))
-    let pending = unschedulable[key] ?? 0
-    let fitting = max(out.ready, Int(deployment.existingReplicas) - pending)
-    if pending > 0 || deployment.exceedsQuota, fitting < out.replicas { out.fitting = fitting }
+    out.readyDelay = .seconds(deployment.minReadySeconds)
+    out.hasOutsideClients = entrance(of: deployment) != nil
+    addPods(of: deployment, to: &out)
+    let target = target(of: key, in: objects)
+    out.target = objects[target]?.uid ?? ""
     if let autoscaler = autoscalers[key].flatMap({ objects.get(K8s.Autoscaler.self, $0) }) {
-      Self.add(autoscaler, to: &out)
+      Self.add(autoscaler, isOn: target.type == .autoscalers, to: &out)
     }
     return out
   }
 
+  private func addPods(of deployment: K8s.Deployment, to workload: inout LocalDeployment) {
+    let pending = unschedulable[deployment.key] ?? 0
+    let fitting = max(workload.ready, Int(deployment.existingReplicas) - pending)
+    let lacksRoom = pending > 0 || deployment.exceedsQuota
+    if lacksRoom, fitting < workload.replicas { workload.fitting = fitting }
+    workload.lacksClaim = lackingClaims.contains(deployment.key)
+    guard deployment.isRollingOut, !deployment.isPaused else { return }
+    let oldPods = Int(deployment.existingReplicas - deployment.updatedReplicas)
+    let isIdle = workload.ready == workload.replicas && fitting == workload.ready
+    var rollout = LocalDeployment.Rollout(
+      oldPods: oldPods, maxUnavailable: Int(deployment.maxUnavailable),
+      isBlocked: oldPods > 0 && isIdle && lacksRoom && !workload.lacksClaim)
+    rollout.hasUnreadyPods =
+      fitting > Int(deployment.availableReplicas) || workload.lacksClaim
+      || (deployment.hasRefusedPods && !deployment.exceedsQuota)
+    rollout.isOverdue = deployment.isOverdue
+    rollout.revision = deployment.annotations[K8s.Deployment.revision] ?? ""
+    workload.rollout = rollout
+  }
+
   /// An admission policy sees only the object that is written, so the autoscaler needs the consent too.
-  private static func add(_ autoscaler: K8s.Autoscaler, to workload: inout LocalDeployment) {
-    (workload.count, workload.leastCount) = (
-      Int(autoscaler.minReplicas), min(1, Int(autoscaler.minReplicas))
-    )
+  private static func add(
+    _ autoscaler: K8s.Autoscaler, isOn: Bool, to workload: inout LocalDeployment
+  ) {
+    if isOn {
+      workload.count = Int(autoscaler.minReplicas)
+      workload.leastCount = min(1, workload.count)
+    }
     guard workload.state == .scaling else { return }
+    guard !autoscaler.hasController else { return workload.state = .autoscalerManaged }
     guard let cap = cap(of: autoscaler) else { return workload.state = .noAutoscalerConsent }
     workload.cap = min(workload.cap, cap, Int(autoscaler.maxReplicas))
-    // "Implicit maintenance-mode deactivation" in the documentation of horizontal Pod autoscaling.
-    if workload.replicas == 0, workload.count > 0 { workload.state = .autoscalerOff }
+    if !isOn { workload.state = .autoscalerOff }
+  }
+
+  /// The label wins, because `kubectl rollout undo` restores old annotations (pkg/polymorphichelpers/rollback.go).
+  private static func consent(of view: some ObjectView) -> String? {
+    view.labels[Spread.consent] ?? view.annotations[Spread.consent]
   }
 
   /// Accepts the same texts as the policy `starling-peer-spread`.
   private static func cap(of view: some ObjectView) -> Int? {
-    guard let text = view.annotations[Spread.consent], text.utf8.count <= 9,
+    guard let text = consent(of: view), text.utf8.count <= 9,
       text.allSatisfy(\.isNumber)
     else { return nil }
     return Int(text)

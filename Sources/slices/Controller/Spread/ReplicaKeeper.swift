@@ -17,7 +17,8 @@ struct ReplicaKeeper: Sendable {
   /// The counts that were ordered, and may not have been observed yet.
   private var ordered: Set<Int> = []
   private var wanted: Int?
-  private var shortSince: Instant?
+  private var room = RoomTracker()
+  private var readiness = ReadinessTracker()
   private var contest: (strikes: Int, last: Instant)?
 
   /// Returns this cluster's report, without its share.
@@ -27,28 +28,45 @@ struct ReplicaKeeper: Sendable {
     _ workload: LocalDeployment, _ spread: Spread, published: ReplicaReport?, isLeader: Bool,
     now: Instant
   ) -> ReplicaReport {
-    nextDeadline = .distantFuture
+    var (workload, waits) = (workload, Waits(now: now))
+    if workload.state == .autoscalerOff, wasEmpty(published) { workload.state = .scaling }
     noticeOtherWriters(workload, isLeader: isLeader, now: now)
     var report = ReplicaReport(workload.state)
     func bounded(_ count: Int) -> Int { min(max(0, count), Spread.replicaLimit) }
     (report.cap, report.replicas) = (bounded(workload.cap), bounded(workload.replicas))
     report.ready = bounded(workload.ready)
     if let contest, contest.strikes >= Self.strikes, workload.state == .scaling,
-      !hasPassed(contest.last + Self.truce, now: now)
+      !waits.hasPassed(contest.last + Self.truce)
     {
       report.state = .contested
     }
-    // A count that the API server refuses is a lack of room too.
     let isRefused = wanted.map { $0 > max(workload.count, workload.replicas) } ?? false
-    let room = workload.fitting ?? (isRefused ? workload.replicas : nil)
-    shortSince = room == nil ? nil : shortSince ?? now
-    if let room, let shortSince,
-      published?.ceiling != nil || hasPassed(shortSince + spread.pendingAfter.duration, now: now)
-    {
-      report.ceiling = bounded(room)
-    }
-    previous = workload
+    room.observe(workload, spread, isRefused: isRefused, published: published, &waits)
+    readiness.observe(workload, spread, room: room.room, published: published, &waits)
+    report.ceiling = room.ceiling.map(bounded)
+    report.working = (readiness.working ?? room.surgeLimit).map(bounded)
+    if workload.state != .notKubernetes { report.pods = pods }
+    (previous, nextDeadline) = (workload, waits.next)
     return report
+  }
+
+  private var pods: ReplicaReport.Pods {
+    if readiness.working != nil || room.isSurgeFailing { return .failing }
+    return room.surgeLimit != nil ? .blocked : readiness.isProven ? .running : .untried
+  }
+
+  /// Returns whether the Deployment had 0 replicas before its HPA came. A later 0 is a person's way to turn the HPA off.
+  private func wasEmpty(_ published: ReplicaReport?) -> Bool {
+    wanted == 0 || (previous?.state == .scaling && previous?.replicas == 0)
+      || (published?.replicas == 0 && published?.state != .autoscalerOff)
+  }
+
+  /// Returns the count that keeps `ready` Pods ready. A lower count in a rollout ends old Pods too, however bad the new ones
+  /// are (`scale` in pkg/controller/deployment).
+  func count(keeping ready: Int) -> Int {
+    guard ready > 0, let workload = previous, let rollout = workload.rollout, rollout.oldPods > 0
+    else { return ready }
+    return ready + max(rollout.maxUnavailable, workload.replicas - workload.ready)
   }
 
   /// Leaves the count as it is. The wait before it shrinks begins again.
@@ -59,10 +77,23 @@ struct ReplicaKeeper: Sendable {
   /// Returns the count to set; `nil` if it is right.
   ///
   /// - Parameters:
+  ///   - share: the replicas that no other cluster runs in its place.
   ///   - asked: the count to grow to.
   ///   - needed: the count below which the total would be at risk.
   ///   - patience: how long replicas have to be spare.
-  mutating func decide(asked: Int, needed: Int, patience: Duration, now: Instant) -> Int? {
+  mutating func decide(share: Int, asked: Int, needed: Int, patience: Duration, now: Instant)
+    -> Int?
+  {
+    guard let limit = room.surgeLimit else {
+      return decide(asked: asked, needed: needed, patience: patience, now: now)
+    }
+    // The rollout waits for this, and has a deadline.
+    return decide(
+      asked: min(asked, max(share, limit)), needed: needed,
+      patience: Spread.waits.lowerBound.duration, now: now)
+  }
+
+  private mutating func decide(asked: Int, needed: Int, patience: Duration, now: Instant) -> Int? {
     guard let workload = previous else { return nil }
     let asked = max(asked, workload.leastCount)
     let safe = max(asked, min(needed, workload.count))
@@ -70,7 +101,8 @@ struct ReplicaKeeper: Sendable {
     floor = safe
     steps.removeAll { $0.count <= safe || $0.leftAt + patience <= now }
     if let step = steps.first { nextDeadline = min(nextDeadline, step.leftAt + patience) }
-    let count = max(asked, min(workload.count, steps.first?.count ?? safe))
+    let count = min(
+      room.rolloutLimit ?? .max, max(asked, min(workload.count, steps.first?.count ?? safe)))
     wanted = count
     guard count != workload.count else { return nil }
     if ordered.count > 16 { ordered = [] }
@@ -82,7 +114,9 @@ struct ReplicaKeeper: Sendable {
     _ workload: LocalDeployment, isLeader: Bool, now: Instant
   ) {
     // A follower cannot tell the leader's changes from those of other clients.
-    let isSame = previous?.state == workload.state && previous?.cap == workload.cap
+    let isSame =
+      previous?.state == workload.state && previous?.cap == workload.cap
+      && previous?.target == workload.target
     if !isSame || !isLeader || contest.map({ $0.last + Self.truce * 2 <= now }) == true {
       contest = nil
     }
@@ -92,11 +126,6 @@ struct ReplicaKeeper: Sendable {
       contest = (min(Self.strikes, (contest?.strikes ?? 0) + 1), now)
     }
     (floor, steps, ordered) = (workload.count, [], [])
-  }
-
-  private mutating func hasPassed(_ deadline: Instant, now: Instant) -> Bool {
-    if now < deadline { nextDeadline = min(nextDeadline, deadline) }
-    return deadline <= now
   }
 }
 

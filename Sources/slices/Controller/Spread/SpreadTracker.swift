@@ -18,6 +18,8 @@ struct SpreadTracker: Sendable {
     var reports: [String: ReplicaReport] = [:]
     /// This cluster's present report; `nil` while the platform cannot tell.
     var own: ReplicaReport?
+
+    var hasOlderMember: Bool { reports.values.contains { $0.state == .scaling && $0.pods == nil } }
   }
 
   let cluster: String
@@ -79,9 +81,12 @@ struct SpreadTracker: Sendable {
       for spread in slice.spreads {
         let key = Key(slice: slice.name, deployment: spread.deployment)
         var entry = entries[key] ?? Entry()
-        entry.own = workload(of: spread, in: slice, local).map {
-          entry.keeper.observe(
-            $0, spread, published: entry.reports[cluster], isLeader: local.isLeader,
+        entry.own = workload(of: spread, in: slice, local).map { found in
+          var workload = found
+          // An older release takes over only what has no room.
+          if workload.lacksClaim, !entry.hasOlderMember { workload.fitting = nil }
+          return entry.keeper.observe(
+            workload, spread, published: entry.reports[cluster], isLeader: local.isLeader,
             now: now.instant)
         }
         let rows = members.map { name in
@@ -131,7 +136,8 @@ struct SpreadTracker: Sendable {
     let (shares, spread) = (status.shares, status.spread)
     entry.own?.share = shares[cluster]
     // Others rely on the published share until they learn of a lower one.
-    var needed = max(shares.needed(of: cluster), entry.reports[cluster]?.share ?? 0)
+    var needed = max(
+      entry.keeper.count(keeping: shares.needed(of: cluster)), entry.reports[cluster]?.share ?? 0)
     var patience = spread.shrinkAfter.duration
     if let admission, admission.isDrained {
       // A drain needs only the shortest wait, but its Pods serve until the last traffic has left.
@@ -139,7 +145,8 @@ struct SpreadTracker: Sendable {
       if admission.drainStep(at: now.wallMilliseconds) != nil { needed = .max }
     }
     let count = entry.keeper.decide(
-      asked: shares.asked(of: cluster), needed: needed, patience: patience, now: now.instant)
+      share: shares[cluster], asked: shares.asked(of: cluster), needed: needed, patience: patience,
+      now: now.instant)
     guard let count else { return }
     orders.append(ScaleOrder(slice: status.slice, deployment: spread.deployment, count: count))
   }

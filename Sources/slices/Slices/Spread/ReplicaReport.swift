@@ -13,10 +13,22 @@ public struct ReplicaReport: Hashable, Sendable {
     case noConsent = "NoConsent"
     case invalidCap = "InvalidCap"
     case noAutoscalerConsent = "NoConsentOnHPA"
-    /// An HPA leaves a Deployment with 0 replicas alone.
+    /// The HPA belongs to another controller, which would undo every change.
+    case autoscalerManaged = "HPAManaged"
+    /// Another client has set 0 replicas, at which an HPA leaves a Deployment alone.
     case autoscalerOff = "HPADisabled"
     /// Another client keeps setting the count back.
     case contested = "Contested"
+  }
+
+  /// The state of the Pods of the Deployment's present template. The names are stable across releases.
+  public enum Pods: String, Hashable, Sendable {
+    case untried = "Untried"
+    case running = "Running"
+    /// Some have not been ready for `pendingAfter`, although the cluster is not full.
+    case failing = "Failing"
+    /// A rollout may end no old Pod, and has found no room for a new one.
+    case blocked = "Blocked"
   }
 
   public var state: State
@@ -29,6 +41,10 @@ public struct ReplicaReport: Hashable, Sendable {
   public var ceiling: Int?
   /// The share that the cluster has computed for itself. Others rely on no more of its Pods than this.
   public var share = 0
+  /// Absent from a release that neither gives away nor takes over the share of failing Pods.
+  public var pods: Pods?
+  /// While Pods fail or are blocked: the replicas that are to stay if other clusters can run the rest.
+  public var working: Int?
 
   public init(_ state: State) { self.state = state }
 
@@ -51,6 +67,8 @@ extension ReplicaReport: SliceSection {
     ready = reader.integer("ready", in: counts) ?? 0
     ceiling = reader.integer("ceiling", in: counts)
     share = reader.integer("share", in: counts) ?? 0
+    pods = reader.string("pods").map { Pods(rawValue: $0) ?? .untried }
+    working = reader.integer("working", in: counts)
   }
 
   func write(_ writer: inout FieldWriter) {
@@ -60,6 +78,8 @@ extension ReplicaReport: SliceSection {
     writer.put("ready", ready, default: 0)
     if let ceiling { writer.put("ceiling", .integer(Int64(ceiling))) }
     writer.put("share", share, default: 0)
+    if let pods { writer.put("pods", .string(pods.rawValue)) }
+    if let working { writer.put("working", .integer(Int64(working))) }
   }
 }
 

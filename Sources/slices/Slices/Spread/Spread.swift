@@ -18,13 +18,13 @@ public struct Spread: Hashable, Sendable {
   public var perCluster: ClosedRange<Int> = 0...Spread.replicaLimit
   /// How long gossip and tunnels are silent before a cluster's share starts elsewhere.
   public var lostAfter = TimeSpan.seconds(60)
-  /// How long Pods find no room before they start elsewhere.
+  /// How long Pods find no room, or do not get ready, before they start elsewhere.
   public var pendingAfter = TimeSpan.seconds(90)
   /// How long replicas have been spare before they end.
   public var shrinkAfter = TimeSpan.seconds(300)
   public var whenAlone = WhenAlone.takeOver
 
-  /// The annotation with which a cluster's owners consent. Its value is the cap.
+  /// The label or annotation with which a cluster's owners consent. Its value is the cap.
   public static let consent = "starling.dev/spread-max"
   public static let entryLimit = 256
   public static let replicaLimit = 100_000

@@ -31,11 +31,12 @@ public struct SpreadDrain: Hashable, Sendable {
           $0.isOut || $0.report != nil || !shares.placed.contains($0.cluster)
         }
         let isGrowing = members.contains {
-          shares.limits[$0.cluster] != nil && shares[$0.cluster] > $0.report?.ready ?? 0
+          shares.limits[$0.cluster] != nil && $0.report?.pods != .failing
+            && shares[$0.cluster] > $0.report?.ready ?? 0
         }
         return SpreadDrain(
           slice: slice.name, deployment: spread.deployment, replicas: spread.replicas,
-          room: isKnown ? shares.total : nil, isMoving: isGrowing || !isKnown)
+          room: isKnown ? shares.total - shares.stranded : nil, isMoving: isGrowing || !isKnown)
       }
     }
   }

@@ -48,6 +48,8 @@ public struct SpreadShares: Hashable, Sendable {
   /// The replicas of clusters in use that Starling does not scale. They count towards the total.
   public private(set) var fixed: [String: Int] = [:]
   private var dealt: [String: Int] = [:]
+  /// What `dealt` would be if no Pod failed.
+  private var planned: [String: Int] = [:]
 
   public init(_ spread: Spread, members: [Member]) {
     let tiers = spread.tiers(of: members.map(\.cluster))
@@ -64,14 +66,25 @@ public struct SpreadShares: Hashable, Sendable {
         fixed[member.cluster] = min(report.replicas, room)
       }
     }
-    dealt = limits.mapValues { min($0, spread.perCluster.lowerBound) }
-    for tier in tiers { fill(tier.filter { limits[$0.key] != nil }) }
+    deal(tiers, within: limits)
+    planned = dealt
+    if members.contains(where: { $0.report?.working != nil }) { moveFailingReplicas(tiers) }
   }
 
   public subscript(cluster: String) -> Int { dealt[cluster] ?? fixed[cluster] ?? 0 }
 
   /// The sum of all shares. Minimums and fixed replicas can take it above the spread's total.
   public var total: Int { dealt.values.reduce(0, +) + fixed.values.reduce(0, +) }
+
+  /// The replicas whose Pods fail, and which no other cluster can take.
+  public var stranded: Int {
+    members.reduce(0) { sum, member in
+      guard member.report?.pods == .failing, let working = member.report?.working else {
+        return sum
+      }
+      return sum + max(0, self[member.cluster] - working)
+    }
+  }
 
   /// The bad input that keeps all counts. A loss or a drain lifts it: those need the room that there is.
   public var hold: Hold? {
@@ -86,15 +99,26 @@ public struct SpreadShares: Hashable, Sendable {
     return sum < spread.replicas ? .capsTooLow(sum: sum) : nil
   }
 
-  /// Returns the share that a cluster would have if all its Pods had room. It keeps that many, so that a node autoscaler
-  /// sees the Pending ones, and so that it notices when there is room again.
+  /// Returns the share that a cluster would have if all its Pods had room and ran. It keeps that many, so that a node
+  /// autoscaler sees the Pending ones, and so that it notices a cure. Of the replicas that fail in other clusters it tries
+  /// only one, until its own Pods are known to run.
   public func asked(of cluster: String) -> Int {
     guard let index = members.firstIndex(where: { $0.cluster == cluster }),
-      members[index].report?.ceiling != nil
+      let report = members[index].report
     else { return self[cluster] }
-    var roomy = members
-    roomy[index].report?.ceiling = nil
-    return SpreadShares(spread, members: roomy)[cluster]
+    if report.ceiling != nil {
+      var roomy = members
+      roomy[index].report?.ceiling = nil
+      return SpreadShares(spread, members: roomy).asked(of: cluster)
+    }
+    guard let pods = report.pods, pods != .running,
+      members.contains(where: { $0.report?.working != nil })
+    else { return self[cluster] }
+    var cured = members
+    cured[index].report?.pods = .running
+    cured[index].report?.working = nil
+    let trial = min((report.working ?? 0) + 1, SpreadShares(spread, members: cured)[cluster])
+    return max(self[cluster], planned[cluster] ?? 0, trial)
   }
 
   /// Returns the replicas that a cluster has to keep because the others do not cover the total yet.
@@ -109,9 +133,37 @@ public struct SpreadShares: Hashable, Sendable {
     return max(0, spread.replicas - covered)
   }
 
+  /// Gives the replicas that fail to clusters whose Pods run. What those cannot take stays where it is.
+  private mutating func moveFailingReplicas(_ tiers: [[String: Int]]) {
+    let unmoved = fixed
+    var usable = limits
+    for member in members {
+      guard let report = member.report else { continue }
+      let name = member.cluster
+      // An older release computes only the planned shares.
+      let held = max(planned[name] ?? 0, report.pods == nil ? 0 : report.ready)
+      usable[name] = limits[name].map {
+        min($0, report.working ?? (report.pods == .running ? .max : held))
+      }
+      fixed[name] = unmoved[name].map { min($0, report.working ?? .max) }
+    }
+    deal(tiers, within: usable)
+    usable.merge(planned, uniquingKeysWith: max)
+    for tier in tiers { fill(tier, within: usable) }
+    for (name, count) in unmoved.sorted(by: <) {
+      fixed[name] = min(count, self[name] + max(0, spread.replicas - total))
+    }
+  }
+
+  private mutating func deal(_ tiers: [[String: Int]], within limits: [String: Int]) {
+    dealt = limits.mapValues { min($0, spread.perCluster.lowerBound) }
+    for tier in tiers { fill(tier, within: limits) }
+  }
+
   /// Deals the remaining replicas to one tier by Webster's method, with which one more replica never moves another.
-  private mutating func fill(_ weights: [String: Int]) {
-    let (before, limits, left) = (dealt, limits, spread.replicas - total)
+  private mutating func fill(_ tier: [String: Int], within limits: [String: Int]) {
+    let weights = tier.filter { limits[$0.key] != nil }
+    let (before, left) = (dealt, spread.replicas - total)
     guard left > 0 else { return }
     // No weight exceeds the scale, so one more level adds at most one replica to a cluster.
     let scale = weights.values.max() ?? 1

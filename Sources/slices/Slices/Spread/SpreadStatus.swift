@@ -6,6 +6,8 @@ public struct SpreadStatus: Hashable, Sendable {
     /// The shares add up, and some Pods are not ready.
     case waiting = "WaitingForPods"
     case noRoom = "NoRoom"
+    /// Pods fail, and no cluster in which they run can take their share.
+    case podsFailing = "PodsFailing"
     case capsTooLow = "CapsTooLow"
     case noReport = "NoReport"
     case alone = "Alone"
@@ -43,12 +45,26 @@ public struct SpreadStatus: Hashable, Sendable {
     case .capsTooLow: .capsTooLow
     case .alone: .alone
     case .unconfirmed: .unconfirmed
-    case nil: shares.total < spread.replicas ? .noRoom : ready < spread.replicas ? .waiting : .ready
+    case nil where shares.total < spread.replicas: .noRoom
+    case nil: ready >= spread.replicas ? .ready : shares.stranded > 0 ? .podsFailing : .waiting
     }
   }
 
   /// True if only a person, a returning cluster or new nodes can meet the total.
-  public var isStuck: Bool { ![.ready, .waiting, .unconfirmed].contains(reason) }
+  public var isStuck: Bool {
+    guard reason == .unconfirmed else { return reason != .ready && reason != .waiting }
+    return ready < spread.replicas && shares.members.contains { $0.presence == .lost }
+  }
+
+  /// The clusters in use that need a person although the total may be met: they do not scale, or their Pods do not start.
+  public var hindered: [(member: SpreadShares.Member, text: String, cure: String)] {
+    shares.members.compactMap { member in
+      guard !member.isOut, member.presence != .silent, let report = member.report,
+        report.state != .scaling || report.working != nil
+      else { return nil }
+      return obstacle(of: member).map { (member, $0.text, $0.cure) }
+    }
+  }
 
   /// The reason as a sentence, with the first clusters that do not scale.
   public var message: String {
@@ -77,7 +93,10 @@ public struct SpreadStatus: Hashable, Sendable {
     if member.isDrained { return "Drained" }
     if !shares.placed.contains(member.cluster) { return "NotSelected" }
     guard let report = member.report else { return Reason.noReport.rawValue }
-    return report.state == .scaling && report.ceiling != nil ? "Full" : report.state.rawValue
+    guard report.state == .scaling else { return report.state.rawValue }
+    if report.pods == .failing { return Reason.podsFailing.rawValue }
+    if report.pods == .blocked { return "RolloutBlocked" }
+    return report.ceiling != nil ? "Full" : report.state.rawValue
   }
 
   /// Returns what keeps a selected cluster from running any share that its cap allows, and the cure.
@@ -96,19 +115,36 @@ public struct SpreadStatus: Hashable, Sendable {
     }
   }
 
+  /// Returns how to set the cap on an object, such as `deployment web`, in the cluster of a report.
+  ///
+  /// Flux reverts what kubectl changes in its objects ("Controlling the apply behavior of resources" in its docs).
+  public func consentCure(_ cap: Int, on object: String, for report: ReplicaReport) -> String {
+    let (noun, verb) = report.pods == nil ? ("annotation", "annotate") : ("label", "label")
+    return "set the \(noun) in Git if Flux or Argo CD applies the manifest, or else: "
+      + "kubectl -n \(spread.deployment.namespace) \(verb) --overwrite \(object) \(Spread.consent)=\(cap)"
+  }
+
   private func obstacle(of report: ReplicaReport) -> (text: String, cure: String)? {
     let (namespace, name) = (spread.deployment.namespace, spread.deployment.name)
-    let consent = "\(Spread.consent)=\(min(spread.replicas, spread.perCluster.upperBound))"
-    let annotate = "kubectl -n \(namespace) annotate --overwrite deployment \(name) \(consent)"
+    let cap = min(spread.replicas, spread.perCluster.upperBound)
+    let consent = consentCure(cap, on: "deployment \(name)", for: report)
+    let mark = "\(report.pods == nil ? "annotation" : "label") \(Spread.consent)"
+    let events = "See: kubectl -n \(namespace) get events --field-selector type=Warning"
     return switch report.state {
     case .notKubernetes: nil
-    case .scaling:
-      report.ceiling.map {
-        (
-          "it has room for \($0)",
-          "add nodes or quota. See: kubectl -n \(namespace) get events --field-selector type=Warning"
-        )
-      }
+    case .scaling where report.pods == .failing:
+      (
+        "its Pods do not start or stay ready",
+        "check the image, Secrets, ConfigMaps, volumes, probes and admission rules, or undo the rollout. \(events)"
+      )
+    case .scaling where report.pods == .blocked:
+      (
+        "its rollout found no room for a new Pod",
+        "add nodes or quota, or set maxUnavailable to 1 or more. \(events)"
+      )
+    case .scaling where report.pods == nil && report.ceiling == nil && shares.stranded > 0:
+      ("its release takes over no Pods that fail elsewhere", "upgrade Starling.")
+    case .scaling: report.ceiling.map { ("it has room for \($0)", "add nodes or quota. \(events)") }
     case .notInSlice:
       ("the namespace takes no part in the slice", "starling explain slice/\(slice)")
     case .noRole:
@@ -118,12 +154,15 @@ public struct SpreadStatus: Hashable, Sendable {
           + "--serviceaccount=starling-system:starling"
       )
     case .noDeployment: ("the Deployment is missing", "apply its manifest.")
-    case .noConsent: ("the Deployment lacks the annotation \(Spread.consent)", annotate)
-    case .invalidCap: ("\(Spread.consent) is not a number from 0 to 999999999", annotate)
+    case .noConsent: ("the Deployment lacks the \(mark)", consent)
+    case .invalidCap: ("\(Spread.consent) is not a number from 0 to 999999999", consent)
     case .noAutoscalerConsent:
+      ("the Deployment's HPA lacks the \(mark)", consentCure(cap, on: "hpa NAME", for: report))
+    case .autoscalerManaged:
       (
-        "the Deployment's HPA lacks the annotation \(Spread.consent)",
-        "kubectl -n \(namespace) annotate --overwrite hpa NAME \(consent)"
+        "the Deployment's HPA belongs to another controller, so it takes over no share",
+        "set the minimum in the HPA's owner, such as KEDA's minReplicaCount, or use an HPA of your own."
+          + (report.replicas == 0 ? " An HPA alone does not scale up from 0." : "")
       )
     case .autoscalerOff:
       (

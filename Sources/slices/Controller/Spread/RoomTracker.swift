@@ -1,0 +1,103 @@
+internal import Base
+internal import Slices
+
+/// Finds out how many Pods of one Deployment fit into this cluster, and what a rollout needs to get through.
+///
+/// Pods without room use up `maxUnavailable`, so that Kubernetes ends no old Pod (`reconcileOldReplicaSets` in
+/// pkg/controller/deployment). A full cluster therefore asks only for its ceiling during a rollout.
+struct RoomTracker: Sendable {
+  /// The count stays this long after a rollout, so that tools which poll see it complete.
+  static let completionTime: Duration = .seconds(10)
+  /// The ceiling then stays this long, until the Pods that are asked for again have found room or none.
+  static let retryTime: Duration = .seconds(5)
+
+  /// The Pods that fit now; `nil` if all do.
+  private(set) var room: Int?
+  /// `room`, once it has lasted.
+  private(set) var ceiling: Int?
+  /// The highest count until the rollout is over.
+  private(set) var rolloutLimit: Int?
+  /// The count that leaves room for a new Pod, if the rollout may end no old one first. It is set once for each rollout, so
+  /// a version that fits nowhere does not empty the cluster.
+  private(set) var surgeLimit: Int?
+  /// True if the Pod for which `surgeLimit` made room does not get ready.
+  private(set) var isSurgeFailing = false
+
+  private var previous: LocalDeployment?
+  /// The revision of the rollout under way.
+  private var revision: String?
+  private var shortSince: Instant?
+  private var movedAt = Instant.zero
+  private var completedAt: Instant?
+  private var retry: (room: Int, until: Instant)?
+  /// The most ready Pods since just before the rollout.
+  private var peak = 0
+
+  /// - Parameters:
+  ///   - isRefused: whether a higher count has yet to be accepted. That is a lack of room too.
+  ///   - published: the report that other clusters have. A new process goes on from it.
+  mutating func observe(
+    _ workload: LocalDeployment, _ spread: Spread, isRefused: Bool, published: ReplicaReport?,
+    _ waits: inout Waits
+  ) {
+    defer { previous = workload }
+    if previous?.fitting != workload.fitting || previous?.rollout != workload.rollout {
+      movedAt = waits.now
+    }
+    (room, isSurgeFailing) = (workload.fitting, false)
+    if let rollout = workload.rollout {
+      peak = previous == nil ? workload.replicas : max(peak, workload.ready)
+      // Where the rollout has ended Pods whose successors do not fit, the fault is the new version's.
+      if let fitting = room, fitting >= workload.replicas - rollout.maxUnavailable {
+        room = peak < workload.replicas ? max(peak, fitting) : nil
+      }
+      limit(rollout, of: workload, spread, published: published, &waits)
+    } else {
+      (peak, revision) = (workload.ready, nil)
+      release(&waits)
+    }
+    if let retry, waits.hasPassed(retry.until) || workload.ready > retry.room { self.retry = nil }
+    rolloutLimit = rolloutLimit.map { max($0, workload.ready) }
+    room = rolloutLimit ?? room ?? retry?.room ?? (isRefused ? workload.replicas : nil)
+    shortSince = room == nil ? nil : shortSince ?? waits.now
+    ceiling = shortSince.flatMap {
+      published?.ceiling != nil || waits.hasPassed($0 + spread.pendingAfter.duration) ? room : nil
+    }
+  }
+
+  private mutating func limit(
+    _ rollout: LocalDeployment.Rollout, of workload: LocalDeployment, _ spread: Spread,
+    published: ReplicaReport?, _ waits: inout Waits
+  ) {
+    completedAt = nil
+    // A rollout that has failed must not keep the old version from using new room.
+    guard workload.state == .scaling, !(rollout.isOverdue && rollout.hasUnreadyPods) else {
+      return lift(now: waits.now)
+    }
+    if previous == nil, published?.pods == .blocked { surgeLimit = published?.working }
+    let stalledAt = movedAt + spread.pendingAfter.duration
+    let isStalled = waits.hasPassed(stalledAt)
+    let isNew = exchange(&revision, with: rollout.revision) != rollout.revision
+    let known = isNew ? published?.ceiling : isStalled && !rollout.hasUnreadyPods ? room : nil
+    if rolloutLimit == nil, let known, known > 0 { rolloutLimit = known }
+    isSurgeFailing =
+      surgeLimit != nil && rollout.hasUnreadyPods
+      && waits.hasPassed(stalledAt + workload.readyDelay)
+    guard surgeLimit == nil, rollout.isBlocked, isStalled else { return }
+    let mayEmpty = rolloutLimit != nil && !workload.hasOutsideClients
+    let least = max(spread.perCluster.lowerBound, mayEmpty ? 0 : 1)
+    surgeLimit = workload.replicas - (workload.replicas > least ? 1 : 0)
+  }
+
+  private mutating func release(_ waits: inout Waits) {
+    guard rolloutLimit != nil || surgeLimit != nil else { return }
+    let since = completedAt ?? waits.now
+    completedAt = since
+    if waits.hasPassed(since + Self.completionTime) { lift(now: waits.now) }
+  }
+
+  private mutating func lift(now: Instant) {
+    if let rolloutLimit { retry = (rolloutLimit, now + Self.retryTime) }
+    (rolloutLimit, surgeLimit) = (nil, nil)
+  }
+}
