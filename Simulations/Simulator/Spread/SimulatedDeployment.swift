@@ -4,25 +4,47 @@ internal import Slices
 
 /// A Deployment with the components that act on it: its controllers, the scheduler or a quota, and perhaps an idle HPA.
 final class SimulatedDeployment {
+  enum Autoscaler: CaseIterable, Sendable {
+    case absent, consenting
+    /// It belongs to another controller.
+    case owned
+  }
+
+  enum Flaw: CaseIterable, Sendable { case neverReady, unschedulable, refused }
+
   private struct Pod {
     var number: Int
+    var version: Int
     /// `nil` while it is Pending.
     var readyAt: Instant?
   }
 
   let wanted: SpreadPlan.Cluster
-  /// The number that Starling sets.
-  private(set) var count: Int
-  /// Called with the earlier count after a peer has changed it.
-  var onScale: (Int) -> Void = { _ in }
+  /// Called with the earlier and the new count after a peer has changed it.
+  var onScale: (Int, Int) -> Void = { _, _ in }
+  var onStatus: () -> Void = {}
+  /// Called when a rollout ends a ready Pod.
+  var onReplace: () -> Void = {}
   var room: Int { didSet { controller.request() } }
   /// No Pod that starts becomes ready before this time.
   var brokenUntil = Instant.zero
+  /// No Pod starts, as if a Secret were missing.
+  var isBroken = false { didSet { controller.request() } }
+  private(set) var rollout: SimulatedRollout
+  private(set) var autoscaler = Autoscaler.absent
+  private(set) var isComplete = false
+  /// When the status last changed.
+  private(set) var changedAt = Instant.zero
 
+  private var flaws: [Int: Flaw] = [:]
+  /// The Deployment's replicas and the HPA's minimum.
+  private var numbers: [ObjectID: Int] = [:]
+  private var status = JSON.empty
   private let server: SimulatedAPIServer
   private let site: Site
   private var pods: [Pod] = []
   private var created = 0
+  private var revision = 1
   private var pending: Set<ObjectID> = []
   private lazy var controller = Worker(site) { [unowned self] done in
     site.after(site.delay(upTo: .milliseconds(100))) { [self] in
@@ -38,25 +60,55 @@ final class SimulatedDeployment {
 
   init(_ wanted: SpreadPlan.Cluster, server: SimulatedAPIServer, site: Site) {
     (self.wanted, self.server, self.site) = (wanted, server, site)
-    (count, room) = (wanted.replicas, wanted.room)
-    let consent: JSON = [
-      "metadata": ["annotations": .texts(wanted.cap.map { [Spread.consent: "\($0)"] } ?? [:])]
-    ]
-    server.apply(Self.id, ["spec": ["replicas": .integer(Int64(count))]])
-    server.patch(Self.id, consent)
-    if wanted.hasAutoscaler {
-      let spec: JSON = [
-        "scaleTargetRef": ["kind": "Deployment", "name": .string(Self.id.key.name)],
-        "minReplicas": .integer(Int64(count)), "maxReplicas": .integer(Int64(SpreadPlan.plenty)),
-      ]
-      server.apply(Self.autoscaler, ["spec": spec])
-      server.patch(Self.autoscaler, consent)
-    }
-    server.onChange = { [unowned self] in if $0 == Self.id || $0 == Self.autoscaler { changed() } }
+    (room, rollout) = (wanted.room, SimulatedRollout(wanted.strategy))
+    server.apply(Self.id, labels: consent, ["spec": ["strategy": strategy]])
+    setReplicas(wanted.replicas)
+    if wanted.hasAutoscaler { replaceAutoscaler(by: .consenting) }
+    server.onChange = { [unowned self] in changed($0) }
     controller.request()
   }
 
-  var ready: Int { pods.count { $0.readyAt.map { $0 <= site.now } ?? false } }
+  var replicas: Int { numbers[Self.id] ?? 0 }
+  /// The number that Starling sets.
+  var count: Int { replicas == 0 ? 0 : numbers[Self.autoscaler] ?? replicas }
+  /// `nil` if Starling may not scale it.
+  var cap: Int? { autoscaler == .owned ? nil : wanted.cap }
+  var ready: Int { pods.count(where: isReady) }
+  var hasOldPods: Bool { pods.contains { $0.version != rollout.version } }
+
+  var summary: String {
+    let sets = rollout.sizes.sorted(by: <).map { version, size in
+      "v\(version) \(pods.count { $0.version == version && isReady($0) })/\(size)"
+    }
+    return "\(replicas) wanted, ready: \(sets.joined(separator: ", "))"
+  }
+
+  func roll(to version: Int, flaw: Flaw? = nil) {
+    (rollout.version, flaws[version], isComplete) = (version, flaw, false)
+    revision += 1
+    server.patch(
+      Self.id, ["metadata": ["annotations": .texts([K8s.Deployment.revision: "\(revision)"])]])
+  }
+
+  func pause(_ isPaused: Bool) {
+    rollout.isPaused = isPaused
+    server.patch(Self.id, ["spec": ["paused": .bool(isPaused)]])
+  }
+
+  func replaceAutoscaler(by kind: Autoscaler) {
+    (autoscaler, numbers[Self.autoscaler]) = (kind, nil)
+    server.delete(Self.autoscaler)
+    guard kind != .absent else { return }
+    let spec: JSON = [
+      "scaleTargetRef": ["kind": "Deployment", "name": .string(Self.id.key.name)],
+      "minReplicas": .integer(Int64(max(1, replicas))),
+      "maxReplicas": .integer(Int64(SpreadPlan.plenty)),
+    ]
+    server.apply(Self.autoscaler, labels: consent, ["spec": spec])
+    numbers[Self.autoscaler] = max(1, replicas)
+    guard kind == .owned else { return }
+    server.patch(Self.autoscaler, ["metadata": ["ownerReferences": [["controller": true]]]])
+  }
 
   /// Ends all Pods. Their successors start after this time.
   func kill(for length: Duration) {
@@ -69,46 +121,112 @@ final class SimulatedDeployment {
     ObjectID(type, ObjectKey(namespace: SpreadPlan.deployment.namespace, name: name))
   }
 
-  private func number(_ id: ObjectID, _ field: String) -> Int {
-    Int(server[id]?.spec[field]?.integer ?? 0)
+  private var consent: [String: String] { wanted.cap.map { [Spread.consent: "\($0)"] } ?? [:] }
+
+  private var strategy: JSON {
+    switch wanted.strategy {
+    case .standard: ["rollingUpdate": ["maxSurge": "25%", "maxUnavailable": "25%"]]
+    case .oldFirst: ["rollingUpdate": ["maxSurge": 0, "maxUnavailable": 1]]
+    case .newFirst: ["rollingUpdate": ["maxSurge": 1, "maxUnavailable": 0]]
+    case .recreate: ["type": "Recreate"]
+    }
   }
 
-  private func changed() {
+  private func isReady(_ pod: Pod) -> Bool { pod.readyAt.map { $0 <= site.now } ?? false }
+
+  private func setReplicas(_ count: Int) {
+    numbers[Self.id] = count
+    server.patch(Self.id, ["spec": ["replicas": .integer(Int64(count))]])
+  }
+
+  private func changed(_ id: ObjectID) {
+    guard let old = numbers[id] else { return }
     controller.request()
-    let present =
-      wanted.hasAutoscaler ? number(Self.autoscaler, "minReplicas") : number(Self.id, "replicas")
-    guard present != count else { return }
-    onScale(exchange(&count, with: present))
-    guard wanted.hasAutoscaler else { return }
-    site.after(site.delay(upTo: Self.autoscalerDelay)) { [self] in
-      server.patch(Self.id, ["spec": ["replicas": .integer(Int64(count))]])
-    }
+    let present = Int(server[id]?.spec[id == Self.id ? "replicas" : "minReplicas"]?.integer ?? 0)
+    guard present != old else { return }
+    numbers[id] = present
+    onScale(old, present)
+    guard autoscaler != .absent else { return }
+    site.after(site.delay(upTo: Self.autoscalerDelay)) { [self] in setReplicas(count) }
+  }
+
+  private func reconcile() {
+    let (sizes, readyBefore, isReplacing) = (rollout.sizes, ready, hasOldPods)
+    rollout.step(
+      replicas: replicas,
+      ready: pods.filter(isReady).reduce(into: [:]) { $0[$1.version, default: 0] += 1 })
+    if rollout.sizes != sizes { controller.request() }
+    let refusal = resize()
+    if isReplacing, ready < readyBefore { onReplace() }
+    startPods()
+    writePendingPods()
+    writeStatus(refusal: refusal)
   }
 
   /// A ReplicaSet deletes Pending Pods first, then those that are not ready (`ActivePodsWithRanks` in pkg/controller).
-  private func reconcile() {
-    let replicas = number(Self.id, "replicas")
+  ///
+  /// - Returns: why a Pod was not created.
+  private func resize() -> String? {
     pods.sort {
-      ($0.readyAt ?? .distantFuture, $0.number) < ($1.readyAt ?? .distantFuture, $1.number)
+      ($0.readyAt == nil ? 1 : 0, $0.readyAt ?? .zero, $0.number) < (
+        $1.readyAt == nil ? 1 : 0, $1.readyAt ?? .zero, $1.number
+      )
     }
-    pods = Array(pods.prefix(replicas))
-    while pods.count < min(replicas, wanted.hasQuota ? room : .max) {
-      created += 1
-      pods.append(Pod(number: created))
+    var missing = rollout.sizes
+    pods = pods.filter {
+      missing[$0.version, default: 0] -= 1
+      return missing[$0.version, default: 0] >= 0
     }
-    for index in pods.indices.prefix(room) where pods[index].readyAt == nil {
+    var refusal: String?
+    for (version, number) in missing.sorted(by: <) {
+      for _ in 0..<max(0, number) {
+        if flaws[version] == .refused {
+          refusal = "forbidden: violates PodSecurity"
+        } else if wanted.hasQuota, pods.count >= room {
+          refusal = "forbidden: exceeded quota: pods"
+        } else {
+          created += 1
+          pods.append(Pod(number: created, version: version))
+        }
+      }
+    }
+    return refusal
+  }
+
+  private func startPods() {
+    for index in pods.indices {
+      let flaw = flaws[pods[index].version]
+      if pods[index].readyAt == nil, flaw != .unschedulable,
+        pods.count(where: { $0.readyAt != nil }) < room
+      {
+        pods[index].readyAt = .distantFuture
+      }
+      guard pods[index].readyAt == .distantFuture, flaw == nil, !isBroken else { continue }
       let time = max(site.now, brokenUntil) + site.delay(upTo: wanted.startTime)
       pods[index].readyAt = time
       site.after(time - site.now) { [self] in controller.request() }
     }
-    writePendingPods()
-    let failure: JSON = [
-      "type": "ReplicaFailure", "status": "True", "message": "forbidden: exceeded quota: pods",
+  }
+
+  private func writeStatus(refusal: String?) {
+    if !hasOldPods, ready == replicas { isComplete = true }
+    var conditions: [JSON] = [
+      [
+        "type": "Progressing",
+        "reason": isComplete ? "NewReplicaSetAvailable" : "ReplicaSetUpdated",
+      ]
     ]
-    let status: JSON = [
-      "replicas": .integer(Int64(pods.count)), "availableReplicas": .integer(Int64(ready)),
-      "conditions": .array(pods.count < replicas ? [failure] : []),
+    if let refusal {
+      conditions.append(["type": "ReplicaFailure", "status": "True", "message": .string(refusal)])
+    }
+    let updated = pods.count { $0.version == rollout.version }
+    let present: JSON = [
+      "replicas": .integer(Int64(pods.count)), "updatedReplicas": .integer(Int64(updated)),
+      "availableReplicas": .integer(Int64(ready)), "conditions": .array(conditions),
     ]
+    guard exchange(&status, with: present) != present else { return }
+    changedAt = site.now
+    onStatus()
     server.patch(Self.id, ["status": status])
   }
 

@@ -3,7 +3,7 @@ internal import Controller
 internal import Operator
 internal import Slices
 
-/// Checks the invariants 22 to 25 against the clusters' real Pods. It does not use the arithmetic under test.
+/// Checks the invariants 22 to 27 against the clusters' real Pods. It does not use the arithmetic under test.
 final class SpreadInvariants {
   private(set) var violations: [String] = []
   private unowned let rehearsal: SpreadRehearsal
@@ -40,12 +40,11 @@ final class SpreadInvariants {
   }
 
   /// Checks one change of a count by a peer.
-  func scaled(_ index: Int, from old: Int) {
+  func scaled(_ index: Int, from old: Int, to count: Int) {
     let (deployment, name) = (deployments[index], SpreadPlan.name(index))
-    let count = deployment.count
     rehearsal.note("\(name): \(old) to \(count); ready \(deployments.map(\.ready))")
     lastScale = now
-    guard let cap = deployment.wanted.cap, let (spread, drained) = view(of: index) else {
+    guard let cap = deployment.cap, let (spread, drained) = view(of: index) else {
       return violate("24: \(name) scales without consent or entry")
     }
     guard count < old else {
@@ -53,6 +52,8 @@ final class SpreadInvariants {
       if count > cap { violate("24: \(name) grows to \(count), above its cap of \(cap)") }
       return
     }
+    // A rollout may give up the Pods that do not run, at any time.
+    if !deployment.isComplete, count >= deployment.ready, count > 0 { return }
     // A write that was on its way during an edit follows the entry before it.
     let replaced = zip(rehearsal.edits, rehearsal.edits.dropFirst())
       .filter { now - $1.at <= Self.writeTime }.map(\.0.spread)
@@ -71,17 +72,46 @@ final class SpreadInvariants {
 
   /// Runs until no count has changed for a while, and compares the result with the room that there is.
   func checkSettling(without lost: Int?) {
-    let start = now
+    var start = now
     while violations.isEmpty {
+      let changedAt = deployments.map(\.changedAt).reduce(lastScale, max)
+      // Each rollout ends a limited number of Pods, at its own pace.
+      start = max(start, rehearsal.untruthfulUntil)
       if let sentence = imbalance(without: lost) {
-        let waited = now - max(lastScale, rehearsal.recoveredAt)
+        let waited = now - max(changedAt, rehearsal.recoveredAt)
         if waited >= rehearsal.plan.stepTime(of: rehearsal.entry) { return violate(sentence) }
-      } else if now - max(start, lastScale) >= Self.quietTime {
+      } else if now - max(start, changedAt) >= Self.quietTime {
         return
       }
       rehearsal.simulation.run(for: .seconds(1))
       if lastScale - start > Self.settlingLimit { violate("25: the counts do not settle") }
     }
+  }
+
+  /// Watches a version that runs nowhere. It may cost the Pods that its strategy gives up, and one more Pod may try it.
+  func checkBadVersion() {
+    let before = deployments.map { (replicas: $0.replicas, ready: $0.ready) }
+    for _ in 0..<60 where violations.isEmpty {
+      rehearsal.simulation.run(for: .seconds(1))
+      for (index, (replicas, ready)) in before.enumerated() {
+        let (deployment, name) = (deployments[index], SpreadPlan.name(index))
+        if deployment.replicas > replicas + 1 {
+          violate("27: \(name) grows from \(replicas) to \(deployment.replicas) for a bad version")
+        }
+        if deployment.ready < ready - deployment.wanted.strategy.unavailable(of: replicas) {
+          violate("27: a bad version leaves \(name) \(deployment.ready) of \(ready) ready Pods")
+        }
+      }
+    }
+  }
+
+  /// Returns whether a rollout of a good version has the room to go on: by its strategy, or if one replica runs elsewhere.
+  private func canRoll(_ deployment: SimulatedDeployment, hasSpare: Bool) -> Bool {
+    guard deployment.cap != nil, !deployment.isBroken, deployment.room >= max(1, deployment.ready)
+    else { return false }
+    return deployment.room > deployment.ready
+      || deployment.wanted.strategy.unavailable(of: deployment.room) > 0
+      || (hasSpare && deployment.room > max(1, rehearsal.entry.perCluster.lowerBound))
   }
 
   /// Returns the violation that the present counts are if they stay.
@@ -90,24 +120,32 @@ final class SpreadInvariants {
     let (spread, drained) = (rehearsal.entry, rehearsal.drained)
     let used = living.filter { isUsed($0, spread, drained: drained) }.map { deployments[$0] }
     func allowed(_ deployment: SimulatedDeployment) -> Int {
-      deployment.wanted.cap.map { min($0, spread.perCluster.upperBound) } ?? deployment.count
+      deployment.cap.map { min($0, spread.perCluster.upperBound) } ?? deployment.count
     }
     // Caps that are too low, and a cluster that is alone, may keep the counts.
     let isHeld = living.count == 1 && spread.whenAlone == .hold
     guard !isHeld, used.map(allowed).reduce(0, +) >= spread.replicas else { return nil }
-    let room = used.reduce(0) { $0 + min(allowed($1), max($1.room, $1.ready)) }
+    func usable(_ deployment: SimulatedDeployment) -> Int {
+      let canGrow = !deployment.isBroken && !deployment.hasOldPods
+      return min(allowed(deployment), max(canGrow ? deployment.room : 0, deployment.ready))
+    }
+    let room = used.map(usable).reduce(0, +)
+    let hasSpare = room - spread.replicas >= used.count(where: \.hasOldPods)
+    if let stuck = used.first(where: { $0.hasOldPods && canRoll($0, hasSpare: hasSpare) }) {
+      return "26: a rollout stands still with room for \(stuck.room): \(stuck.summary)"
+    }
     let ready = used.map(\.ready).reduce(0, +)
     if ready < min(room, spread.replicas) {
       return "22: \(ready) of \(spread.replicas) replicas are ready, with room for \(room)"
     }
-    guard room >= spread.replicas else { return nil }
+    guard room >= spread.replicas, !deployments.contains(where: \.hasOldPods) else { return nil }
     // Minimums and counts without consent can exceed the total, and an HPA keeps one replica.
     let least = used.reduce(0) {
-      $0 + ($1.wanted.cap == nil ? $1.count : spread.perCluster.lowerBound)
+      $0 + ($1.cap == nil ? $1.count : spread.perCluster.lowerBound)
     }
     let unused = living.filter { !isUsed($0, spread, drained: drained) }.map { deployments[$0] }
-    let all = ready + unused.reduce(0) { $0 + ($1.wanted.cap == nil ? 0 : $1.ready) }
-    if all > max(spread.replicas, least) + deployments.count(where: \.wanted.hasAutoscaler) {
+    let all = ready + unused.reduce(0) { $0 + ($1.cap == nil ? 0 : $1.ready) }
+    if all > max(spread.replicas, least) + deployments.count(where: { $0.autoscaler != .absent }) {
       return "22: \(all) replicas stay, for a total of \(spread.replicas)"
     }
     return nil

@@ -11,7 +11,7 @@ extension SpreadPlan {
   /// The Pods of a cluster that returns count only after this time (docs/spread.md).
   private static let returnTime: Duration = .seconds(15)
 
-  /// Returns the longest time from one change of a count to the next, without a fault. Pods start or turn out not to fit,
+  /// Returns the longest time from a change of a count or of Pods to the next, without a fault. Pods start or turn out not to fit,
   /// and then others have to be spare for a while.
   func stepTime(of spread: Spread) -> Duration {
     let start = clusters.map {
@@ -31,8 +31,8 @@ extension SpreadPlan {
   /// Returns the time from the start of an action until all clusters act on true reports again.
   static func recoveryTime(of action: Action) -> Duration {
     switch action {
-    case .change, .room, .drain: return .zero
-    case .badImage(_, let length): return length
+    case .change, .room, .drain, .rollOut, .autoscaler, .broken: return .zero
+    case .badImage(_, let length), .pause(_, let length): return length
     case .lie(_, let length): return length + reportTime
     case .isolate(_, let length):
       return length + Membership.Configuration().healingPeriod + returnTime

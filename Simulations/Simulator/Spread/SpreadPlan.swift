@@ -5,7 +5,7 @@ internal import Slices
 public struct SpreadPlan: Sendable {
   struct Cluster: Sendable {
     var peers: Int
-    /// The annotation; `nil`: no consent.
+    /// The label; `nil`: no consent.
     var cap: Int?
     var replicas: Int
     /// The Pods that fit.
@@ -15,6 +15,7 @@ public struct SpreadPlan: Sendable {
     var hasAutoscaler: Bool
     /// The longest time from a Pod's start to its readiness.
     var startTime: Duration
+    var strategy = SimulatedRollout.Strategy.standard
   }
 
   /// Clusters are called by their index.
@@ -32,6 +33,12 @@ public struct SpreadPlan: Sendable {
     case badImage(Int, for: Duration)
     /// The cluster publishes random reports.
     case lie(Int, for: Duration)
+    /// A good version goes to one cluster, or to all.
+    case rollOut(Int?)
+    case pause(Int, for: Duration)
+    case autoscaler(Int, SimulatedDeployment.Autoscaler)
+    /// Its Pods die and no new one starts, or that ends.
+    case broken(Int, Bool)
   }
 
   public struct Step: Sendable, CustomStringConvertible {
@@ -55,6 +62,8 @@ public struct SpreadPlan: Sendable {
   var first: Spread
   /// The cluster that is lost for good in the end.
   var last: Int?
+  /// The flaw of a version that goes to all clusters once they have settled, and is then undone.
+  var flaw: SimulatedDeployment.Flaw?
 
   public static func isRun(for seed: UInt64) -> Bool { seed % 4 == 3 }
 
@@ -93,6 +102,31 @@ public struct SpreadPlan: Sendable {
       ]
       steps.append(Step(at: time, action: actions[rng.below(actions.count)]))
     }
+    addOwnersSteps(until: time + .seconds(30))
+  }
+
+  /// Adds what the application's owners do to two plans of three. Its own stream leaves the other steps of a seed alone.
+  private mutating func addOwnersSteps(until end: Duration) {
+    var rng = SeedStreams(seed: seed).stream("spread owners")
+    guard rng.below(3) > 0 else { return }
+    let strategy = rng.pick(SimulatedRollout.Strategy.allCases) ?? .standard
+    for index in clusters.indices { clusters[index].strategy = strategy }
+    flaw = rng.happens(0.4) ? rng.pick(SimulatedDeployment.Flaw.allCases) : nil
+    for _ in 0..<1 + rng.below(4) {
+      let (index, time) = (rng.below(clusters.count), .seconds(6) + rng.duration(upTo: end))
+      let stories: [[Action]] = [
+        [.rollOut(nil)], [.rollOut(index), .pause(index, for: .seconds(20))],
+        [.room(index, 1 + rng.below(4)), .lose(index, for: .seconds(1)), .rollOut(nil)],
+        [.autoscaler(index, .consenting)],
+        [.autoscaler(index, rng.pick(SimulatedDeployment.Autoscaler.allCases) ?? .absent)],
+        [.broken(index, true)], [.broken(index, true), .broken(index, false)],
+      ]
+      let gap = rng.duration(upTo: .seconds(40))
+      steps += stories[rng.below(stories.count)].enumerated().map {
+        Step(at: time + gap * $0, action: $1)
+      }
+    }
+    steps.sort { $0.at < $1.at }
   }
 
   static func name(_ index: Int) -> String { "c\(index + 1)" }

@@ -60,6 +60,7 @@ public final class SpreadRehearsal {
     simulation.run(for: (plan.steps.last?.at ?? .zero) + .seconds(4))
     simulation.run(for: max(.zero, faultsEnd - simulation.now))
     invariants.checkSettling(without: nil)
+    if let flaw = plan.flaw, invariants.violations.isEmpty { rollOutAndUndo(flaw) }
     if let index = plan.last, invariants.violations.isEmpty {
       perform(.lose(index, for: .seconds(100_000)))
       recoveredAt = max(recoveredAt, simulation.now + plan.lossTime(of: entry))
@@ -105,7 +106,11 @@ public final class SpreadRehearsal {
         ObjectID(.namespaces, ObjectKey(name: SpreadPlan.deployment.namespace)),
         labels: [ObjectNames.slice: SpreadPlan.slice])
       let deployment = SimulatedDeployment(wanted, server: server, site: site)
-      deployment.onScale = { [unowned self] in invariants.scaled(index, from: $0) }
+      deployment.onScale = { [unowned self] in invariants.scaled(index, from: $0, to: $1) }
+      deployment.onReplace = { [unowned self] in distrust(for: .seconds(5)) }
+      deployment.onStatus = { [unowned self, unowned deployment] in
+        note("  \(site.name): \(deployment.summary)")
+      }
       clusters.append(Cluster(site: site, server: server, deployment: deployment))
     }
     for machine in simulation.machines.indices { simulation.boot(machine) }
@@ -147,7 +152,33 @@ public final class SpreadRehearsal {
       distrust(for: length + .seconds(5))
       fault(lasting: length) { _ in }
       lie(clusters[index].site, until: simulation.now + length)
+    case .rollOut(let index):
+      for cluster in index.map({ [clusters[$0]] }) ?? clusters {
+        cluster.deployment.roll(to: cluster.deployment.rollout.version + 1)
+      }
+    case .pause(let index, let length):
+      let deployment = clusters[index].deployment
+      deployment.pause(true)
+      fault(lasting: length) { _ in deployment.pause(false) }
+    case .autoscaler(let index, let kind): clusters[index].deployment.replaceAutoscaler(by: kind)
+    case .broken(let index, let isBroken):
+      clusters[index].deployment.isBroken = isBroken
+      guard isBroken else { return }
+      clusters[index].deployment.kill(for: .zero)
+      distrust(for: .seconds(5))
     }
+  }
+
+  private func rollOutAndUndo(_ flaw: SimulatedDeployment.Flaw) {
+    let deployments = clusters.map(\.deployment)
+    guard !deployments.contains(where: \.hasOldPods) else { return }
+    note("a bad version in all clusters: \(flaw)")
+    for one in deployments { one.roll(to: one.rollout.version + 1, flaw: flaw) }
+    invariants.checkBadVersion()
+    note("undo")
+    for one in deployments { one.roll(to: one.rollout.version - 1) }
+    recoveredAt = max(recoveredAt, simulation.now)
+    invariants.checkSettling(without: nil)
   }
 
   private func distrust(for length: Duration) {
