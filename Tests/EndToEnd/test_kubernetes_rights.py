@@ -159,6 +159,9 @@ class TakenOver(unittest.TestCase):
                     "raises the cap": {"metadata": {"annotations": {consent: "50"}}},
                     "adds a label": {"metadata": {"labels": {"a": "b"}}}}.items():
                 self.refused(what, "PATCH", path, patch, MERGE)
+            self.assertEqual(self.admin.call("PATCH", path, {"metadata": {"labels": {consent: "3"}}}, MERGE)[0], 200)
+            self.assertEqual(self.peer.call("PATCH", path, {"spec": {field: 3}}, MERGE)[0], 200)
+            self.refused("exceeds the label, which wins", "PATCH", path, {"spec": {field: 4}}, MERGE)
         self.refused("uses the subresource", "PATCH", f"apis/apps/v1/namespaces/{SHOP}/deployments/web/scale",
                      {"spec": {"replicas": 6}}, MERGE)
 

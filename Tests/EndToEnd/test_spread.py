@@ -95,7 +95,7 @@ def test_doctor_and_drain_name_a_total_that_cannot_be_met(three, capfd):
 
     def allow(cap, reported):
         for context in CONTEXTS[1:]:
-            installed.kubectl(context, "-n", NAMESPACE, "annotate", "--overwrite", "deployment/web",
+            installed.kubectl(context, "-n", NAMESPACE, "label", "--overwrite", "deployment/web",
                               f"starling.dev/spread-max={cap}")
         eventually(lambda: spreading.caps() == reported, WAIT_SECONDS, "the caps", 0.5)
     allow(1, {"eu": 6, "us": 1, "ap": 1})
