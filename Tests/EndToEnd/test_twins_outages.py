@@ -1,0 +1,149 @@
+"""The twin rule, while parts of Starling, of the cluster or of the way between the clusters are down."""
+
+import contextlib
+import json
+import time
+
+import pytest
+
+from lab.clusters import eventually
+from lab.installed import HOME
+from lab.ordinary_changes import apply_slice, read_slice
+from lab.twin_calls import SERVICE, WorseOff
+from lab.twins import Site, deployed, services
+from lab.workloads import GATEWAYS, PEERS, WAIT_SECONDS, Workloads
+
+pytestmark = [pytest.mark.slow, pytest.mark.destructive]
+# About 20 s, in which tunnels, Leases and peers time out.
+LASTING = 130
+DIVERSION_SECONDS = 30
+PEER, BOTH_GATEWAYS = "statefulset/starling", ["deployment/starling-gateway-0", "deployment/starling-gateway-1"]
+
+
+@pytest.fixture(scope="module")
+def shared(lab, with_starling):
+    with deployed(with_starling, nodeName=lab.clusters["eu"].control_plane.name) as twins:
+        yield twins
+
+
+@pytest.fixture
+def twins(shared):
+    shared.apply()
+    shared.wait_until_joined()
+    return shared
+
+
+@contextlib.contextmanager
+def stopped(*workloads):
+    """Takes away the Pods of Starling's workloads in eu. The peers come first, as they would start the gateways."""
+    home = Site("eu", HOME)
+
+    def change(workload, spec):
+        home.kubectl("patch", workload, "--type=merge", "-p", json.dumps({"spec": spec}))
+
+    def on_nodes_with(value):
+        return {"template": {"spec": {"nodeSelector": {"example.org/absent": value}}}}
+
+    with contextlib.ExitStack() as waits, contextlib.ExitStack() as starts:
+        for name in workloads:
+            spec = json.loads(home.kubectl("get", name, "-o", "json"))["spec"]
+            count = spec.get("replicas")
+            change(name, {"replicas": 0} if count else on_nodes_with("true"))
+            starts.callback(change, name, {"replicas": count} if count else on_nodes_with(None))
+            waits.callback(home.kubectl, "rollout", "status", name, f"--timeout={WAIT_SECONDS}s")
+            labels = ",".join(map("=".join, spec["selector"]["matchLabels"].items()))
+            home.kubectl("wait", "--for=delete", "pods", "-l", labels, f"--timeout={WAIT_SECONDS}s")
+        yield
+
+
+@pytest.fixture
+def weighted(twins):
+    """Half of the members' connections go to the other cluster."""
+    before = read_slice()
+    policy = {"services": [f"{twins.here.namespace}/*"], "weights": {"eu": 50, "us": 50}}
+    apply_slice(before, traffic=before["spec"].get("traffic", {}) | {"policies": [policy]})
+    with twins.calls() as calls:
+        eventually(lambda: "there" in calls.places(), WAIT_SECONDS, "a diverted connection")
+    yield twins
+    apply_slice(read_slice(), traffic=before["spec"].get("traffic", {}))
+
+
+def test_all_of_starling_is_stopped_during_a_rollout(twins):
+    with twins.calls() as calls:
+        with stopped(PEER, *BOTH_GATEWAYS, "daemonset/starling-node", "deployment/starling-names"):
+            twins.here.kubectl("rollout", "restart", "deployment/server")
+            twins.here.settle()
+            calls.wait_for_answers()
+        calls.wait_for_answers()
+
+
+def test_the_last_pod_terminates_without_a_peer(twins):
+    with stopped(PEER), twins.calls():
+        twins.here.scale(0)
+        twins.here.settle(0)
+
+
+@pytest.mark.xfail(raises=WorseOff, reason="until a peer reacts, no diversion keeps outside Pods from the reserve")
+def test_the_last_pod_of_a_cluster_ip_terminates_without_a_peer(twins):
+    twins.here.apply(*services(type="ClusterIP"))
+    twins.wait_for_borrowed("serving")
+    with stopped(PEER), twins.calls(["outsider"], ["new"]):
+        twins.here.scale(0)
+        twins.here.settle(0)
+
+
+@pytest.mark.xfail(raises=WorseOff, reason="until a peer reacts, no diversion keeps outsiders from borrowed endpoints")
+def test_the_first_pod_returns_without_a_peer(twins):
+    with twins.calls() as calls:
+        twins.here.scale(0)
+        twins.here.settle(0)
+        calls.wait_for_answers(SERVICE, "there", clients=["member"])
+        twins.wait_for_borrowed("ready")
+        with stopped(PEER):
+            twins.here.scale(1)
+            calls.wait_for_answers(count=40)
+
+
+def test_a_cut_while_the_api_server_is_down(lab, twins):
+    eu = lab.clusters["eu"]
+    twins.bypass_kubectl(eu.control_plane)
+    with twins.calls() as calls:
+        with contextlib.ExitStack() as stack:
+            eu.cut()
+            stack.callback(eu.heal)
+            eu.control_plane.stop("kube-apiserver")
+            stack.callback(eu.control_plane.start, "kube-apiserver")
+            calls.wait_for_answers(count=LASTING)
+        eventually(lambda: eu.kubectl("get", "--raw", "/readyz"), WAIT_SECONDS, "the API server", 1)
+        calls.wait_for_answers(count=LASTING)
+
+
+@pytest.mark.xfail(raises=WorseOff, reason="kube-proxy deletes diverted UDP flows when another Service changes")
+def test_diverted_flows_stay_when_other_services_appear(weighted):
+    # Each flow is diverted with a chance of a half, and moves with a half again.
+    with weighted.calls(["member"], ["udp"] * 20) as calls:
+        for number in range(5):
+            weighted.here.apply(*services([f"-other-{number}"], type="ClusterIP"))
+            calls.wait_for_answers(count=200)
+
+
+@pytest.mark.xfail(raises=WorseOff, reason="diversions stay in the kernel when the peers and the gateways are gone")
+def test_diversions_end_with_the_gateways(weighted):
+    with stopped(PEER, *BOTH_GATEWAYS):
+        time.sleep(DIVERSION_SECONDS)
+        with weighted.calls(["member"], ["new"]) as calls:
+            calls.wait_for_answers(count=40)
+
+
+def test_the_node_of_a_peer_and_a_gateway_loses_power(lab, twins):
+    eu = lab.clusters["eu"]
+    workloads, node = Workloads(eu), eu.nodes[1]
+    for selector in (PEERS, GATEWAYS):
+        workloads.wait_until_spread(selector)
+    with workloads.cordoned(node):
+        twins.here.kubectl("rollout", "restart", "deployment/server")
+        twins.here.settle()
+    with twins.calls() as calls:
+        node.power_off()
+        eventually(lambda: len(workloads.ready(PEERS)) == 1, WAIT_SECONDS, "Kubernetes marks the node", 1)
+        calls.wait_for_answers(count=LASTING)

@@ -1,0 +1,126 @@
+"""Calls to a Service and to its twin, and the twin rule: what works on the twin works on the Service."""
+
+import ast
+import collections
+import dataclasses
+import subprocess
+import threading
+import time
+from collections.abc import Iterable, Mapping, Sequence
+
+from .clusters import eventually
+from .request_stream import HELD_UP_SECONDS, NEAR_SECONDS, SLOW_SECONDS, WAIT_SECONDS
+
+SERVICE, TWIN = "service", "twin"
+
+
+class WorseOff(AssertionError):
+    """The rule is broken. An expected failure names this type, so that it covers no failed set-up."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Call:
+    client: str
+    mode: str
+    target: str
+    """SERVICE or TWIN."""
+    began: float
+    seconds: float
+    answer: str
+    """PLACE/POD, or empty."""
+    error: str
+    """`moved` if a session has changed its Pod."""
+    repeats: int
+
+    @property
+    def place(self) -> str:
+        return self.answer.partition("/")[0]
+
+    def is_near(self, other: "Call") -> bool:
+        """kube-proxy can take the same change of two Services in two passes, a second apart (`minSyncPeriod`)."""
+        return other.began - NEAR_SECONDS < self.began < other.began + other.seconds + NEAR_SECONDS
+
+
+def worse_off(calls: Sequence[Call]) -> list[Call]:
+    """Returns the calls to the Service that failed, or waited for a repeated packet, while the twin worked."""
+    failed = [one for one in calls if one.target == TWIN and one.error]
+    held_up = [one for one in calls if one.target == TWIN and not one.error and one.seconds >= HELD_UP_SECONDS]
+
+    def is_worse(call: Call) -> bool:
+        # The kind of error is chance: a flow that kube-proxy moves can lose the datagram that is under way.
+        alike = (one for one in failed if (one.client, one.mode) == (call.client, call.mode))
+        has_stalled = call.repeats and call.seconds >= SLOW_SECONDS and not any(map(call.is_near, held_up))
+        return bool(call.error or has_stalled) and not any(map(call.is_near, alike))
+    return [one for one in calls if one.target == SERVICE and is_worse(one)]
+
+
+class Calls:
+    """Runs clients for the time of a block, which begins when the twin answers them all, and ends with the rule."""
+
+    def __init__(self, commands: Mapping[str, Sequence[str]], modes: Sequence[str]) -> None:
+        self._commands, self._modes = commands, modes
+        self._running: list[tuple[subprocess.Popen[str], threading.Thread]] = []
+        self._began = time.time()
+        self.all: list[Call] = []
+
+    def start(self) -> None:
+        def read(client: str, lines: Iterable[str]) -> None:
+            for line in lines:
+                self.all.append(Call(client, *ast.literal_eval(line)))
+
+        for client, command in self._commands.items():
+            process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+            reader = threading.Thread(target=read, args=[client, process.stdout], daemon=True)
+            reader.start()
+            self._running.append((process, reader))
+
+    def stop(self) -> bool:
+        """Waits for the calls under way. Returns whether all clients ran to the end."""
+        for process, _ in self._running:
+            assert process.stdin
+            process.stdin.close()
+        for _, reader in self._running:
+            reader.join(WAIT_SECONDS)
+        return all(process.wait(WAIT_SECONDS) == 0 for process, _ in self._running)
+
+    def __enter__(self) -> "Calls":
+        self.start()
+        try:
+            self.wait_for_answers(count=3)
+        except BaseException:
+            self.stop()
+            raise
+        self._began = time.time()
+        return self
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        is_complete = self.stop()
+        print(f"{len(self.all)} calls, from {time.strftime('%H:%M:%S', time.gmtime(self._began))} UTC",
+              *self.describe(one for one in self.all if one.error), sep="\n  ")
+        if kind is None:
+            assert is_complete, "a client has failed"
+            if worse := worse_off(self.all):
+                raise WorseOff("\n".join(["the Service failed while its twin worked", *self.describe(worse)]))
+
+    def wait_for_answers(self, target: str = TWIN, place: str = "", count: int = 15,
+                         clients: Iterable[str] = (), modes: Iterable[str] = ()) -> None:
+        """Waits until each flow has `count` new answers in a row, from `place` if one is given."""
+        first = len(self.all)
+
+        def is_served(client: str, mode: str) -> bool:
+            flow = [one for one in self.all[first:] if (one.client, one.mode, one.target) == (client, mode, target)]
+            return sum(not one.error and place in ("", one.place) for one in flow[-count:]) == count
+        flows = [(client, mode) for client in clients or self._commands for mode in modes or self._modes]
+        eventually(lambda: all(is_served(*flow) for flow in flows), WAIT_SECONDS,
+                   f"answers of the {target} from {place or 'a Pod'}", 0.2)
+
+    def places(self) -> set[str]:
+        """The places that have answered for the Service."""
+        return {one.place for one in self.all if one.target == SERVICE and one.answer}
+
+    def describe(self, calls: Iterable[Call]) -> list[str]:
+        groups = collections.defaultdict(list)
+        for one in calls:
+            groups[one.client, one.mode, one.target, one.error or "stalled"].append(one.began - self._began)
+        return [f"{client}, {mode}, {target}: {len(times)} x {error}, from {min(times):.1f} to {max(times):.1f} s"
+                for (client, mode, target, error), times in sorted(groups.items())]
