@@ -66,7 +66,8 @@ struct ClusterCleanup: Sendable {
     let edits = [try await client.editDNS(.none), try await client.editOpenShiftDNS(zones: [])]
     // Starling created this ConfigMap, but others may have added keys since.
     let custom = ObjectKey(namespace: ClusterDNSPlanner.namespace, name: "coredns-custom")
-    if let map = try await client.get(.configMaps, custom), ObjectDiffer.isOurs(map),
+    if let map = try await client.get(.configMaps, custom),
+      map.labels[ObjectNames.managedBy] == ObjectNames.manager,
       map.json["data"] == nil, map.json["binaryData"] == nil
     {
       try await client.delete(.configMaps, custom)
@@ -115,7 +116,8 @@ struct ClusterCleanup: Sendable {
     let types = RemovalObjects.made + (imports.map { [.serviceImports.version($0)] } ?? [])
     var count = 0
     for type in types {
-      for object in try await client.list(type, labels: RemovalObjects.label) {
+      for object in try await client.list(type, labels: RemovalObjects.label)
+      where ObjectDiffer.isOurs(object) {
         if type == .services, let patch = K8s.Service(object).standInRelease {
           try await client.patch(ObjectID(type, object.key), patch)
         } else if type == .services, Ownership.isTakenAlias(object) {

@@ -77,8 +77,17 @@ public enum ObjectDiffer {
   }
 
   /// Whether it was made here.
+  ///
+  /// In a namespace the label `managed-by` is not enough: users set it too, and Kubernetes copies the labels of a Service to
+  /// its EndpointSlices.
   public static func isOurs(_ object: KubernetesObject) -> Bool {
-    object.labels[ObjectNames.managedBy] == ObjectNames.manager
+    let labels = object.labels
+    guard labels[ObjectNames.managedBy] == ObjectNames.manager else { return false }
+    if object.json["addressType"] != nil, let manager = labels[ObjectNames.endpointSliceManager] {
+      return manager == ObjectNames.endpointSliceManagerName
+    }
+    return object.namespace.isEmpty || labels[ObjectNames.slice] != nil
+      || labels[ObjectNames.standIn] != nil || object.annotations[ObjectNames.applied] != nil
   }
 
   private static func actions(_ desired: DesiredObject, _ observed: ClusterObjects) -> [Action] {

@@ -110,9 +110,12 @@ public struct ServiceIndex: Sendable {
     let named = ServiceName(namespace: object.namespace, name: object.name)
     if type == exports { return Entry(service: named, role: .export) }
     guard [imports, .services, .endpointSlices].contains(type) else { return nil }
-    // Skip gateways' Services and their EndpointSlices, to which the built-in controller copies the labels.
-    if object.labels[ObjectNames.component] == ObjectNames.gatewayComponent { return nil }
     if ObjectDiffer.isOurs(object) {
+      if type == .services, K8s.Service(object).belongsToGateway,
+        object.name.hasPrefix("starling-gateway")
+      {
+        return nil
+      }
       // An import has the service's name. The other objects name the service in a label.
       let label = type == imports ? nil : Self.importName(of: object)
       let namespace = type == imports ? nil : object.labels[HomeImport.namespaceLabel]
