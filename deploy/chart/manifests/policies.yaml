@@ -111,9 +111,14 @@ spec:
         request.namespace != request.userInfo.username.split(':')[2]
         && !(request.namespace == 'default' && variables.service == 'kubernetes')
         && namespaceObject.metadata.?labels[?'starling.dev/span'].orValue('') != 'false'
+    # The kubelet would lead new Pods to such a Service instead of the API server.
+    - name: mayHoldName
+      expression: >-
+        !variables.service.matches('^kubernetes(-service|-port-.*)?$')
+        && namespaceObject.metadata.?labels[?('stand-in.starling.dev/' + variables.service)].orValue('') != 'false'
     - name: isStandIn
       expression: >-
-        variables.isService && 'starling.dev/stand-in' in variables.labels && variables.maySpan
+        variables.isService && 'starling.dev/stand-in' in variables.labels && variables.maySpan && variables.mayHoldName
         && object.spec.type == 'ClusterIP' && object.spec.?selector.orValue({}).size() == 0
         && (request.operation == 'CREATE' || oldObject.spec.?selector.orValue({}).size() == 0)
     # Of a stand-in that a user has taken over, the peer removes its labels, and the ports and affinity that the user left out.
@@ -366,7 +371,8 @@ spec:
       message: only the container node is privileged
     # Webhooks put containers into Pods for what these say.
     - expression: >-
-        object.spec.template.metadata.?annotations.orValue({}).all(k, k in variables.allowedKeys || (request.operation == 'UPDATE'
+        object.spec.template.metadata.?annotations.orValue({}).all(k, k in variables.allowedKeys
+        || k == 'cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes' || (request.operation == 'UPDATE'
         && oldObject.spec.template.metadata.?annotations[?k] == object.spec.template.metadata.?annotations[?k]))
         && object.spec.template.metadata.?labels.orValue({}).all(k, k in variables.allowedKeys
         || k.matches('^(app[.]kubernetes[.]io/(name|component|part-of)|starling[.]dev/gateway-replica)$')
@@ -406,10 +412,13 @@ spec:
     - {name: field, expression: "request.resource.resource == 'deployments' ? 'replicas' : 'minReplicas'"}
     - {name: spec, expression: "dyn(object.spec)"}
     - {name: oldSpec, expression: "dyn(oldObject.spec)"}
-    - {name: cap, expression: "oldObject.metadata.?annotations[?'starling.dev/spread-max'].orValue('')"}
+    - name: cap
+      expression: >-
+        oldObject.metadata.?labels[?'starling.dev/spread-max'].orValue(
+        oldObject.metadata.?annotations[?'starling.dev/spread-max'].orValue(''))
   validations:
     - expression: "variables.cap.matches('^[0-9]{1,9}$')"
-      message: a peer scales only what has the annotation starling.dev/spread-max
+      message: a peer scales only what has the label or the annotation starling.dev/spread-max
     - expression: >-
         !variables.cap.matches('^[0-9]{1,9}$') || variables.spec[variables.field] <= int(variables.cap)
         || variables.spec[variables.field] < variables.oldSpec[variables.field]
