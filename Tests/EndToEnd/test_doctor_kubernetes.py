@@ -74,9 +74,9 @@ class Kubernetes(unittest.TestCase):
         self.cure("NodeAgentMissing", patch % "null")
 
     def test_a_quota_refuses_an_import(self):
-        self.kubectl(f"-n {NAMESPACE} create quota full --hard services=0")
-        self.kubectl(f"-n {NAMESPACE} wait quota/full --for jsonpath={{.status.hard.services}}")
-        self.kubectl(f"-n {NAMESPACE} delete service -l app.kubernetes.io/managed-by=starling")
+        self.kubectl(f"-n {NAMESPACE} create quota full --hard count/endpointslices.discovery.k8s.io=0")
+        self.kubectl(f"-n {NAMESPACE} wait quota/full --for jsonpath={{.status.used.*}}")
+        self.kubectl(f"-n {NAMESPACE} delete endpointslices -l app.kubernetes.io/managed-by=starling")
         self.cure("ObjectRefused", f"-n {NAMESPACE} delete quota full")
 
     def test_traffic(self):

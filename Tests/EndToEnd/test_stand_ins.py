@@ -83,8 +83,9 @@ def borrowed_ports(peers, name):
 def test_an_apply_replaces_a_stand_in(peers, way, spec):
     name, before = stand_in(peers, sessionAffinity="ClientIP", **spec)
     eventually(lambda: borrowed_ports(peers, name) == [("http", 8080)], WAIT, "the stand-in has endpoints", 0.1)
-    peers.clusters["a"].export_service(name)
-    run("kubectl", *WAYS[way], "-f", "-", body=manifest(name, **spec))
+    exported = {"apiVersion": "multicluster.x-k8s.io/v1beta1", "kind": "ServiceExport", "metadata": {"name": name}}
+    run("kubectl", *WAYS[way], "-f", "-",
+        body={"apiVersion": "v1", "kind": "List", "items": [exported, manifest(name, **spec)]})
     after = wait_for(peers, name, "the peer lets go", is_released)
     assert after["metadata"]["uid"] == before["metadata"]["uid"]
     assert after["spec"]["clusterIP"] == before["spec"]["clusterIP"]
@@ -124,6 +125,7 @@ def test_a_stand_in_follows_the_import_and_gets_the_address_of_a_deleted_service
     wait_for(peers, name, "one port", lambda one: len(one["spec"]["ports"]) == 1 and not owns_spec(one))
     run("kubectl", *WAYS["client-side"], "-f", "-", body=manifest(name))
     wait_for(peers, name, "the peer lets go", is_released)
+    run("kubectl", "label", "namespace", NAMESPACE, f"stand-in.starling.dev/{name}=true")
     peers.clusters["a"].kube.delete("Service", NAMESPACE, name)
     after = wait_for(peers, name, "a new stand-in", lambda one: not is_released(one))
     assert after["spec"]["clusterIP"] == before["spec"]["clusterIP"]
@@ -143,6 +145,13 @@ def test_the_policies_keep_a_peer_from_the_services_of_users(peers):
     assert (lend(), lend(nodeName="node")) == (201, 422)
     labels = {"app.kubernetes.io/managed-by": "starling", "starling.dev/stand-in": "true"}
     assert peer.call("PATCH", peer.path("Service", NAMESPACE, "own"), {"metadata": {"labels": labels}}, MERGE)[0] == 422
+
+    def hold(name):
+        return peer.call("POST", peer.path("Service", NAMESPACE) + "?dryRun=All",
+                         {"metadata": {"name": name, "labels": labels}, "spec": {"ports": PORTS}})[0]
+    assert [hold(name) for name in ("mine", "kubernetes", "kubernetes-service")] == [201, 422, 422]
+    run("kubectl", "label", "namespace", NAMESPACE, "stand-in.starling.dev/mine=false")
+    eventually(lambda: hold("mine") == 422, WAIT, "the label forbids the stand-in", 0.1)
 
     name, _ = stand_in(peers)
     release = {"metadata": {"labels": dict.fromkeys(labels)}, "spec": {"selector": {"app": "other"}}}

@@ -259,7 +259,8 @@ struct MCSWorld {
     for service in view.slices["blue"]?.services ?? [] where service.type == .clusterSetIP {
       let key = ObjectKey(
         namespace: service.service.namespace, name: ImportPlanner.derivedName(service.service))
-      let derived = objects[ObjectID(.services, key)]
+      let derived =
+        objects[ObjectID(.services, key)] ?? objects[ObjectID(.services, ObjectKey(name: key.name))]
       let list = derived?.spec["clusterIPs"]?.array ?? []
       guard namespaces[key.namespace] == "blue", !list.isEmpty else { continue }
       out[service.service] = list.compactMap { $0.string.flatMap { IPAddress($0) } }

@@ -91,7 +91,8 @@ import Testing
     world.service("web", in: "a", spec: ["clusterIPs": ["10.96.0.9"]])
     world.settle()
     world.remove(.services, "web", in: "a")
-    let start = world.milliseconds
+    world.settle()
+    let start = world.milliseconds + NameClaims.pauseMilliseconds
     let bodies = try [0, 1000, OrdinaryNames.reclaimMilliseconds].map { delay in
       world.milliseconds = start + delay
       let action = world.pass("a").first { $0.id.type == .services }

@@ -13,6 +13,7 @@ extension Operator {
         configuration.isOptional = true
         configuration.mayBeForbidden = true
         configuration.keeps = NodeNetworkPlanner.keeps[type] ?? []
+        if type == .pods { configuration.keeps += Restores.podFields }
         // Only the ConfigMaps of the cluster's DNS are read.
         if type == .configMaps { configuration.namespace = ClusterDNSPlanner.namespace }
         if GatewayWorkloads.watched.contains(type) || type == .clusterProfiles {

@@ -23,6 +23,8 @@ public enum ObjectNames {
   public static let span = "starling.dev/span"
   /// The label of a Service that stands in for the Service of another cluster.
   public static let standIn = "starling.dev/stand-in"
+  /// The prefix of a Namespace's label that forbids (`false`) or asks for (`true`) the stand-in whose name follows.
+  public static let standInWish = "stand-in.starling.dev/"
   /// The label that, with any value but `false`, keeps a Pod out of the slice of its namespace.
   public static let optOut = "starling.dev/opt-out"
   /// The label with the role of a Pod in the peers' namespace.

@@ -22,6 +22,10 @@ public struct ImportPlanner: Sendable {
     public var now: WallTime
     /// The gateways to which imports lead; `nil` if nodes route to slice addresses.
     var gateways: GatewayEndpoints?
+    /// The peer's namespace.
+    var home = ""
+    /// The services whose derived Service is in `home`, because their namespace's quota has no room for it.
+    var displaced: Set<ServiceName> = []
 
     public init(
       cluster: String, consent: ExportReader.Consent = .labelled,
@@ -108,11 +112,19 @@ public struct ImportPlanner: Sendable {
   }
 
   /// Returns the addresses of the derived Service, to which the service's names resolve in this cluster.
-  static func addresses(of service: ServiceImport, in objects: ClusterObjects) -> [IPAddress] {
-    let key = ObjectKey(
-      namespace: service.service.namespace, name: derivedName(service.service))
+  static func addresses(of service: ServiceImport, in objects: ClusterObjects, home: String)
+    -> [IPAddress]
+  {
     guard service.type == .clusterSetIP else { return [] }
-    return objects.get(K8s.Service.self, key)?.clusterIPs ?? []
+    return derived(service.service, in: objects, home: home)?.clusterIPs ?? []
+  }
+
+  private static func derived(_ service: ServiceName, in objects: ClusterObjects, home: String)
+    -> K8s.Service?
+  {
+    let name = derivedName(service)
+    return objects.get(K8s.Service.self, ObjectKey(namespace: service.namespace, name: name))
+      ?? objects.get(K8s.Service.self, ObjectKey(namespace: home, name: name))
   }
 
   // MARK: One service
@@ -126,14 +138,16 @@ public struct ImportPlanner: Sendable {
     let labels = [ObjectNames.slice: slice.name]
     let derived = ObjectKey(namespace: key.namespace, name: Self.derivedName(service.service))
     var families = Self.families(of: service, among: input.families)
+    let addresses = Self.addresses(of: service, in: objects, home: input.home)
+    let isDisplaced = input.displaced.contains(service.service)
     // The server refuses a change of a Service's first family.
-    if families.count == 2, Self.addresses(of: service, in: objects).first?.family == families[1] {
+    if families.count == 2, addresses.first?.family == families[1] {
       families.reverse()
     }
-    let ips = Self.addresses(of: service, in: objects).map(\.description)
+    let ips = addresses.map(\.description)
     var annotations = service.annotations.filter { LabelRules.isKey($0.key) }
     // The exporter's value is replaced, because it could send a route to any Service of the namespace.
-    annotations[MCS.derivedServiceAnnotation] = ips.isEmpty ? nil : derived.name
+    annotations[MCS.derivedServiceAnnotation] = ips.isEmpty || isDisplaced ? nil : derived.name
     ImportAnnotations(service, in: slice, reachability(in: slice)).write(to: &annotations)
     NameHints(signed, in: slice, cluster: input.cluster, usesGatewayPath: input.gateways != nil)
       .write(to: &annotations)
@@ -147,6 +161,7 @@ public struct ImportPlanner: Sendable {
         ["spec": input.schema.importSpec(Self.spec(service, ips, families))],
         status: input.schema.importStatus(status(service, in: slice, ips, families, id))))
     guard !families.isEmpty else { return }
+    let first = desired.count
     if service.type == .clusterSetIP, pendingReason(service) == nil {
       desired.append(
         DesiredObject(
@@ -166,7 +181,27 @@ public struct ImportPlanner: Sendable {
       gatewayImports[service.service] = ports
       desired += gateways.desired(ports, of: service, in: slice.name, owner: id)
     }
+    if isDisplaced {
+      for index in first..<desired.count where desired[index].id.key.name.hasPrefix(derived.name) {
+        desired[index] = movedHome(desired[index], of: service.service)
+      }
+    }
     planAlias(key, labels: labels, id, isWanted: slice.dns.clusterLocal && !slice.dns.ordinaryNames)
+  }
+
+  /// Returns the derived Service or one of its EndpointSlices in the peer's namespace, labelled as a `HomeImport` is. It has
+  /// no owner, which would have to be in the same namespace.
+  private func movedHome(_ wanted: DesiredObject, of service: ServiceName) -> DesiredObject {
+    var labels = wanted.object.labels
+    labels[MCS.serviceNameLabel] = nil
+    labels[DerivedEndpoints.importLabel] = service.name
+    labels[HomeImport.namespaceLabel] = service.namespace
+    var out = wanted
+    out.id = ObjectID(wanted.id.type, ObjectKey(namespace: input.home, name: wanted.id.key.name))
+    out.object.json["metadata"]?["namespace"] = .string(input.home)
+    out.object.json["metadata"]?["labels"] = .texts(labels)
+    out.owner = nil
+    return out
   }
 
   private func gateways(in slice: SliceView) -> GatewayEndpoints? {
@@ -202,9 +237,7 @@ public struct ImportPlanner: Sendable {
   /// Returns the reason why the service has no address here yet. It gets an address with its first ready endpoint, and
   /// keeps it.
   private func pendingReason(_ service: ServiceImport) -> String? {
-    let key = ObjectKey(
-      namespace: service.service.namespace, name: Self.derivedName(service.service))
-    if objects[ObjectID(.services, key)] != nil { return nil }
+    if Self.derived(service.service, in: objects, home: input.home) != nil { return nil }
     guard service.exports.contains(where: { $0.endpoints.contains(where: \.ready) }) else {
       return "no endpoint is ready yet"
     }

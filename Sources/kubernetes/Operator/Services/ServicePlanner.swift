@@ -17,6 +17,8 @@ public struct ServicePlanner: Sendable {
     public var imports: ResourceType
     /// True if imports lead to the gateways' Pods.
     public var usesGatewayPath = false
+    /// True if the cluster's DNS is kube-dns.
+    public var usesKubeDNS = false
 
     public init(
       cluster: String, consent: ExportReader.Consent, home: String = "",
@@ -82,9 +84,11 @@ public struct ServicePlanner: Sendable {
   /// The aliases as of the last `observe`, keyed by slice.
   private var aliases: [String: [ServiceAlias]] = [:]
   private var shares = AddressShares()
+  private var quotas = ServiceQuotas()
   private var schema = MCSSchema()
   private var isComplete = true
   private var isFirst = true
+  private var hasPlanned = false
 
   public init(_ configuration: Configuration) {
     self.configuration = configuration
@@ -133,6 +137,7 @@ public struct ServicePlanner: Sendable {
       dirty.formUnion(gateways.update(objects))
     }
     dirty.formUnion(shares.retry())
+    dirty.formUnion(quotas.observe(changed, in: objects))
     updateSchema(changed, objects)
     updateOptOuts(changed, objects)
     invalidatePodBackedServices(changed)
@@ -292,7 +297,7 @@ public struct ServicePlanner: Sendable {
     refusals: [ServiceName: String], now: WallTime
   ) -> [ObjectDiffer.Action] {
     updateReachability(reachability, view)
-    dirty.formUnion(names.due(at: now))
+    dirty.formUnion(names.due(at: now) + quotas.due(at: now))
     planned = dirty
     let local = LocalServices(services: dirty.compactMap { entries[$0]?.local })
     let addressless = shareAddresses(objects, view)
@@ -301,6 +306,8 @@ public struct ServicePlanner: Sendable {
       reachability: reachability, local: local, families: families,
       imports: configuration.imports, schema: schema, addressless: addressless, now: now)
     if configuration.usesGatewayPath { input.gateways = gateways }
+    input.home = configuration.home
+    input.displaced = displaceAddresses(objects, view)
     let imports = ImportPlanner(view, objects, index, input, namespaces: namespaces, only: dirty)
     for service in dirty { gatewayImports[service] = imports.gatewayImports[service] }
     let statuses = ExportStatus.desired(
@@ -326,6 +333,7 @@ public struct ServicePlanner: Sendable {
       entries[service]?.refusal = refusals[service]
       let ordinary = planOrdinaryName(of: service, objects, view, input)
       let own = ObjectID(.services, ObjectKey(namespace: service.namespace, name: service.name))
+      if ordinary.dropsAlias { desired[service]?.removeAll { $0.id == own } }
       var actions = ObjectDiffer.actions(
         ((desired[service] ?? []) + ordinary.desired).filter { objects.isServed($0.id.type) },
         observed: objects,
@@ -340,8 +348,8 @@ public struct ServicePlanner: Sendable {
         entries[service] = nil
       }
     }
-    dirty = []
-    recheckAfter = names.delay(from: now)
+    (dirty, hasPlanned) = ([], true)
+    recheckAfter = [names.delay(from: now), quotas.delay(from: now)].compactMap { $0 }.min()
     let flooding = view.slices.mapValues(\.clustersOverExportLimit)
     return roundRobin(unsettled).compactMap { entries[$0] }.flatMap { entry in
       guard let slice = entry.slice, let source = entry.source, !entry.isShared,
@@ -364,7 +372,9 @@ public struct ServicePlanner: Sendable {
       OrdinaryNames.Input(
         parts: EndpointParts(service: service, objects: objects, index: index),
         slice: namespaces[service.namespace].flatMap { view.slices[$0] }, planning: input,
-        gatewayImports: gatewayImports[service] ?? [], home: configuration.home))
+        gatewayImports: gatewayImports[service] ?? [], usesKubeDNS: configuration.usesKubeDNS,
+        isFirst: !hasPlanned),
+      quotas: &quotas)
     diversions[service] = plan.diversions.isEmpty ? nil : plan.diversions
     if !plan.statements.isEmpty { statements[service, default: []].formUnion(plan.statements) }
     return plan
@@ -412,7 +422,9 @@ public struct ServicePlanner: Sendable {
         shares.release(service)
         continue
       }
-      let own = home?.addresses(in: objects) ?? ImportPlanner.addresses(of: found, in: objects)
+      let own =
+        home?.addresses(in: objects)
+        ?? ImportPlanner.addresses(of: found, in: objects, home: configuration.home)
       let hasAddress = !own.isEmpty
       let isReady = found.exports.contains { $0.endpoints.contains(where: \.ready) }
       guard hasAddress || isReady else { continue }
@@ -424,6 +436,29 @@ public struct ServicePlanner: Sendable {
     return out
   }
 
+  /// Returns the changed services whose derived Service has no room in their namespace.
+  private mutating func displaceAddresses(_ objects: ClusterObjects, _ view: ClustersetView) -> Set<
+    ServiceName
+  > {
+    var out: Set<ServiceName> = []
+    for service in dirty.sorted() {
+      let use = ServiceQuotas.Use(kind: .address, service: service)
+      if imported(service, view)?.type != .clusterSetIP {
+        quotas.release(use)
+      } else if !quotas.admit(use, in: objects, isElsewhere: isDisplaced(service)) {
+        out.insert(service)
+      }
+    }
+    return out
+  }
+
+  /// A `HomeImport` has such a Service too, but no ServiceImport.
+  private func isDisplaced(_ service: ServiceName) -> Bool {
+    let made = index.made(for: service)
+    return made.contains { $0.type == configuration.imports }
+      && made.contains { $0.type == .services && $0.key.namespace != service.namespace }
+  }
+
   /// Records the slice of a service, and its addresses in this cluster.
   private mutating func updateAddresses(
     of service: ServiceName, _ objects: ClusterObjects, _ view: ClustersetView
@@ -431,7 +466,9 @@ public struct ServicePlanner: Sendable {
     let home = homeImport(service, view)
     let slice = namespaces[service.namespace] ?? home?.slice.name
     let new =
-      imported(service, view).map { ImportPlanner.addresses(of: $0, in: objects) }
+      imported(service, view).map {
+        ImportPlanner.addresses(of: $0, in: objects, home: configuration.home)
+      }
       ?? home?.addresses(in: objects) ?? []
     if let old = entries[service]?.slice, old != slice, addresses[old]?[service] != nil {
       addresses[old]?[service] = nil
@@ -457,10 +494,13 @@ public struct ServicePlanner: Sendable {
 
   /// Returns the service that an object belongs to, from the object's label or else from its name.
   private func service(of object: DesiredObject) -> ServiceName {
-    let label =
-      [configuration.imports, configuration.exports].contains(object.id.type)
-      ? nil : ServiceIndex.importName(of: object.object)
-    return ServiceName(namespace: object.id.key.namespace, name: label ?? object.id.key.name)
+    let key = object.id.key
+    if [configuration.imports, configuration.exports].contains(object.id.type) {
+      return ServiceName(namespace: key.namespace, name: key.name)
+    }
+    return ServiceName(
+      namespace: object.object.labels[HomeImport.namespaceLabel] ?? key.namespace,
+      name: ServiceIndex.importName(of: object.object) ?? key.name)
   }
 
   /// The reasons why services are not exported although they ask for it, ascending.

@@ -1,0 +1,81 @@
+import Base
+import Kubernetes
+import Slices
+import Testing
+
+@testable import Operator
+
+/// Cluster `b` exports `api` and `web` into a namespace with a quota.
+@Suite struct ServiceQuotasTests {
+  private var world: MCSWorld
+
+  init() throws {
+    world = try MCSWorld.withOrdinaryNames()
+    for name in ["api", "web"] { world.export(name, in: "b") }
+  }
+
+  private mutating func limit(_ count: String, as resource: String = "services") {
+    world.put(
+      .resourceQuotas, "shop", "team", ["spec": ["hard": .texts([resource: count])]], in: "a")
+    world.settleAndRestart()
+  }
+
+  private var names: [String] {
+    (world.objects["a"]?.all(.services) ?? []).filter { $0.namespace == "shop" }.map(\.name)
+  }
+
+  @Test(arguments: ["services", "count/services"], [false, true])
+  mutating func theTeamGetsAllOfItsQuota(resource: String, comesLater: Bool) {
+    if comesLater { world.settle() }
+    limit("4", as: resource)
+    #expect(names == ["api", "web"])
+    for number in 0..<4 {
+      #expect(names.count < 4)
+      world.export("own-\(number)", in: "a")
+      world.settle()
+    }
+    #expect(names.count == 4 && world.warnings(about: "web") == ["NoStandIn"])
+    #expect(world.planners["a"]?.addresses["blue"]?.count == 6)
+    let addresses = world.planners["a"]?.addresses
+    limit("1k", as: resource)
+    #expect(names.count == 6 && world.planners["a"]?.addresses == addresses)
+  }
+
+  @Test mutating func thePlacesOfDeletedServicesWaitForThem() {
+    for name in ["one", "two"] { world.service(name, in: "a") }
+    limit("2")
+    world.wait(NameClaims.pauseMilliseconds)
+    for name in ["one", "two"] { world.remove(.services, name, in: "a") }
+    world.wait(NameClaims.pauseMilliseconds - 1)
+    #expect(names == [] && world.planners["a"]?.recheckAfter == .milliseconds(1))
+    world.wait(1)
+    #expect(names == ["api"])
+  }
+
+  @Test mutating func nothingGoesWhileAPlaceIsFree() {
+    world.settle()
+    limit("5")
+    #expect(names.count == 4)
+  }
+
+  @Test mutating func anAddressOutsideOfTheNamespaceHasEndpointsAndGoesWithTheExport() {
+    limit("0")
+    func outside(_ type: ResourceType) -> [KubernetesObject] {
+      (world.objects["a"]?.all(type) ?? []).filter { $0.namespace != "shop" }
+    }
+    #expect(
+      outside(.services).count == 2 && outside(.endpointSlices).allSatisfy { $0.ownerUID == "" })
+    #expect(
+      outside(.endpointSlices).map { $0.labels[ObjectNames.serviceName] }
+        == outside(.services).map(\.name))
+    for name in ["api", "web"] { world.remove(.serviceExports, name, in: "b") }
+    world.settle()
+    #expect(outside(.services).isEmpty && outside(.endpointSlices).isEmpty)
+  }
+
+  @Test mutating func theTeamCanSpendItsQuotaOnAName() {
+    limit("2")
+    world.wish("true", for: "web")
+    #expect(names.contains("web") && !names.contains("api"))
+  }
+}
