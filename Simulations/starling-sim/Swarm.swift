@@ -1,6 +1,6 @@
-import ArgumentParser
+public import ArgumentParser
 internal import Dispatch
-internal import Simulator
+public import Simulator
 internal import Synchronization
 
 struct Swarm: ParsableCommand {
@@ -19,22 +19,25 @@ struct Swarm: ParsableCommand {
   @Flag(help: "Runs only the clusters with traffic, which one seed of four has.")
   var traffic = false
   @Flag(help: "Runs only the clusters with a spread, for every seed.") var spread = false
+  @Flag(help: "Runs only the clusters with twins, for every seed.") var twins = false
+  @Option(help: "An open fault that each seed has to show.") var expect: [OpenFault] = []
   @Flag(help: "Prints one JSON object.") var json = false
 
   func run() throws {
     let clock = ContinuousClock()
     let (began, core) = (clock.now, CoreClock.seconds)
     let progress = Mutex(Progress(next: from, end: from + seeds, untilFailure: untilFailure))
-    let (showsFailures, isTrafficOnly, isSpreadOnly) = (!json, traffic, spread)
     // As many at once as there are cores.
     DispatchQueue.concurrentPerform(iterations: Int(clamping: seeds)) { _ in
       if let minutes, CoreClock.seconds - core > minutes * 60 { return }
       guard let seed = progress.withLock({ $0.take() }) else { return }
-      let outcome =
-        isSpreadOnly
-        ? SpreadRehearsal(SpreadPlan(seed: seed)).run()
-        : isTrafficOnly ? TrafficRehearsal.outcome(of: seed) : Rehearsal.outcome(of: seed)
-      progress.withLock { $0.add(outcome, of: seed, showsFailures: showsFailures) }
+      var outcome = outcome(of: seed)
+      for fault in expect where outcome.openFaults[fault] == nil {
+        outcome.violations.append(
+          "does not show \(fault.rawValue); remove that open fault if it is mended, or find another seed"
+        )
+      }
+      progress.withLock { $0.add(outcome, of: seed, showsFailures: !json) }
     }
     let seconds = Double((clock.now - began).components.seconds)
     let done = progress.withLock { $0 }
@@ -46,6 +49,10 @@ struct Swarm: ParsableCommand {
           ("violations", .number(Double(done.failed.count))),
           ("failed_seeds", .list(done.failed.map { .number(Double($0.seed)) })),
           ("violation_sentences", .list(done.failed.prefix(50).map { .text($0.violation) })),
+          (
+            "open_faults",
+            .object(done.openFaults.map { ($0, .list($1.map { .number(Double($0)) })) })
+          ),
           ("trace_hash", .text(done.trace.text)), ("simulated_seconds", .number(done.simulated)),
           ("real_seconds", .number(seconds)), ("events", .number(Double(done.events))),
         ]).text)
@@ -53,11 +60,22 @@ struct Swarm: ParsableCommand {
       print(
         "\(done.seeds) seeds from \(from), \(done.failed.count) failed, "
           + "\(Int(done.simulated)) simulated s")
+      for (fault, seeds) in done.openFaults {
+        print("open fault \(fault) in \(seeds.count), first \(seeds[0])")
+      }
       print("trace \(done.trace.text)")
     }
     if !done.failed.isEmpty { throw ExitCode.failure }
   }
+
+  private func outcome(of seed: UInt64) -> Rehearsal.Outcome {
+    if spread { return SpreadRehearsal(SpreadPlan(seed: seed)).run() }
+    if twins { return TrafficRehearsal(.withTwins(seed: seed)).run() }
+    return traffic ? TrafficRehearsal.outcome(of: seed) : Rehearsal.outcome(of: seed)
+  }
 }
+
+extension OpenFault: ExpressibleByArgument {}
 
 /// Seeds end in any order and count in their own, so the same seeds come to the same figures on any machine.
 private struct Progress {
@@ -72,12 +90,18 @@ private struct Progress {
   private let end: UInt64
   private let untilFailure: Bool
   private var early: [UInt64: Rehearsal.Outcome] = [:]
+  private var sightings: [OpenFault: [UInt64]] = [:]
 
   init(next: UInt64, end: UInt64, untilFailure: Bool) {
     self.next = next
     self.end = end
     self.untilFailure = untilFailure
     counted = next
+  }
+
+  /// The open faults that were seen, each with its seeds.
+  var openFaults: [(String, [UInt64])] {
+    OpenFault.allCases.compactMap { fault in sightings[fault].map { (fault.rawValue, $0) } }
   }
 
   private var hasEnded: Bool { untilFailure && !failed.isEmpty }
@@ -95,6 +119,7 @@ private struct Progress {
       simulated += outcome.simulatedSeconds
       events += outcome.events
       trace.add(UInt64(outcome.traceHash, radix: 16) ?? 0)
+      for fault in outcome.openFaults.keys { sightings[fault, default: []].append(counted) }
       if let violation = outcome.violations.first {
         failed.append((counted, violation))
         if showsFailures { print("seed \(counted): \(violation)") }
@@ -109,16 +134,18 @@ struct Replay: ParsableCommand {
 
   @Argument var seed: UInt64
   @Flag(help: "Runs only the clusters with a spread, as `swarm --spread` does.") var spread = false
+  @Flag(help: "Runs only the clusters with twins, as `swarm --twins` does.") var twins = false
 
   func run() throws {
-    if spread {
-      if !explain(SpreadPlan(seed: seed)).violations.isEmpty { throw ExitCode.failure }
+    if spread || twins {
+      let outcome = spread ? explain(SpreadPlan(seed: seed)) : explain(.withTwins(seed: seed))
+      if !outcome.violations.isEmpty { throw ExitCode.failure }
       return
     }
     let plan = Plan(seed: seed)
     show(plan)
     if SpreadPlan.isRun(for: seed) { explain(SpreadPlan(seed: seed)) }
-    if TrafficPlan.isRun(for: seed) { explain(TrafficPlan(seed: seed)) }
+    if let traffic = TrafficPlan.ofSwarm(seed: seed) { explain(traffic) }
     let outcome = Rehearsal.outcome(of: seed)
     for violation in outcome.violations { print("violation \(violation)") }
     print("trace \(outcome.traceHash), \(outcome.events) inputs")
@@ -131,11 +158,12 @@ struct Shrink: ParsableCommand {
     abstract: "Finds the steps without which a failing swarm seed does not fail.")
 
   @Argument var seed: UInt64
+  @Flag(help: "Runs only the clusters with twins, as `swarm --twins` does.") var twins = false
 
   func run() throws {
     var plan = Plan(seed: seed)
-    var traffic = TrafficPlan(seed: seed)
-    if let violation = Rehearsal(plan).run().violations.first {
+    let traffic = twins ? TrafficPlan.withTwins(seed: seed) : TrafficPlan.ofSwarm(seed: seed)
+    if !twins, let violation = Rehearsal(plan).run().violations.first {
       plan.steps = Shrinking.shrink(plan.steps) { [plan] steps in
         var candidate = plan
         candidate.steps = steps
@@ -143,7 +171,7 @@ struct Shrink: ParsableCommand {
       }
       show(plan)
       print("violation \(Rehearsal(plan).run().violations.first ?? violation)")
-    } else if let violation = TrafficRehearsal.outcome(of: seed).violations.first {
+    } else if var traffic, let violation = TrafficRehearsal(traffic).run().violations.first {
       traffic.steps = Shrinking.shrink(traffic.steps) { [traffic] steps in
         var candidate = traffic
         candidate.steps = steps
@@ -151,7 +179,7 @@ struct Shrink: ParsableCommand {
       }
       print("violation \(explain(traffic).violations.first ?? violation)")
     } else {
-      let others = Rehearsal.outcome(of: seed).violations
+      let others = twins ? [] : Rehearsal.outcome(of: seed).violations
       print(others.first.map { "violation \($0)" } ?? "seed \(seed) does not fail")
     }
   }
@@ -180,9 +208,12 @@ private func explain(_ plan: TrafficPlan) -> Rehearsal.Outcome {
   for step in plan.steps { print("  \(step)") }
   let rehearsal = TrafficRehearsal(plan, keepsEvents: true)
   let outcome = rehearsal.run()
+  for fault in OpenFault.allCases {
+    if let sight = outcome.openFaults[fault] { print("open fault \(fault.rawValue) \(sight)") }
+  }
   guard !outcome.violations.isEmpty else { return outcome }
   print("events before the violation:")
-  for event in rehearsal.recentEvents { print("  \(event)") }
+  for event in rehearsal.recentEvents + outcome.violations { print("  \(event)") }
   return outcome
 }
 

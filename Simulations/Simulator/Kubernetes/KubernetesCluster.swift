@@ -3,35 +3,32 @@ internal import Kubernetes
 internal import Operator
 internal import Slices
 
-/// A Kubernetes cluster with traffic: its API server, its nodes and gateways, and the built-in controllers that turn
-/// workloads into objects.
+/// A Kubernetes cluster with traffic: its API server, its nodes and gateways, and the user's application.
 final class KubernetesCluster: TrafficCluster {
   let site: Site
   let workloads: Workloads
   let server: SimulatedAPIServer
   let nodes: [SimulatedNode]
+  let application: Application
   /// The latest process of each peer, keyed by machine.
   private var processes: [Int: OperatorProcess] = [:]
   /// The running gateways, keyed by replica.
   private var gateways: [Int: GatewayPod] = [:]
-  private var podObjects: Set<ObjectID> = []
-  private lazy var endpointController = Worker(site) { [unowned self] done in
-    site.after(site.delay(upTo: .milliseconds(30))) { [self] in
-      writeEndpointSlices()
-      done()
-    }
-  }
+  /// No gateway runs before this time.
+  private var gatewaysReturn = Instant.zero
 
-  init(_ site: Site, _ workloads: Workloads, agentDelays: [Duration]) {
+  init(_ site: Site, _ workloads: Workloads, plan: TrafficPlan) {
     let server = SimulatedAPIServer(site.simulation)
     self.site = site
     self.workloads = workloads
     self.server = server
-    nodes = agentDelays.enumerated().map {
+    application = Application(site, workloads, server: server, plan: plan)
+    nodes = plan.clusters[site.index].ruleDelays.enumerated().map {
       SimulatedNode(name: "node-\($0)", agentDelay: $1, server: server, site: site)
     }
     server.onChange = { [unowned self] in objectChanged($0) }
-    createObjects()
+    createNodes()
+    application.install()
   }
 
   /// The running peers, ascending by machine.
@@ -44,7 +41,8 @@ final class KubernetesCluster: TrafficCluster {
   var hasLaggingNode: Bool { nodes.contains(where: \.isLagging) }
 
   func backends(of address: IPAddress, on node: Int) -> [IPAddress] {
-    Self.serviceRange?.contains(address) == true ? nodes[node].backends[address] ?? [] : [address]
+    guard Self.serviceRange?.contains(address) == true else { return [address] }
+    return nodes[node].services.first { $0.clusterIP == address }?.backends ?? []
   }
 
   func passes(of machine: Int) -> SimulatedPasses? { processes[machine]?.passes }
@@ -58,7 +56,6 @@ final class KubernetesCluster: TrafficCluster {
   // MARK: Objects
 
   private static let serviceRange = IPPrefix("10.96.0.0/16")
-  private static let ports: JSON = [["name": "http", "port": 80, "protocol": "TCP"]]
 
   static func pod(on node: Int, at address: IPAddress) -> [String: JSON?] {
     [
@@ -67,68 +64,30 @@ final class KubernetesCluster: TrafficCluster {
     ]
   }
 
-  private static func id(_ type: ResourceType, _ name: String) -> ObjectID {
-    ObjectID(type, ObjectKey(namespace: type.isNamespaced ? TrafficPlan.namespace : "", name: name))
-  }
-
-  private func createObjects() {
-    server.apply(
-      Self.id(.namespaces, TrafficPlan.namespace), labels: [ObjectNames.slice: TrafficPlan.slice])
+  private func createNodes() {
     for node in nodes.indices {
       let address: JSON = ["type": "InternalIP", "address": .string("\(site.nodeAddress(node))")]
-      server.apply(Self.id(.nodes, "node-\(node)"), ["status": ["addresses": [address]]])
       server.apply(
-        Self.id(.pods, "client-\(node)"), Self.pod(on: node, at: site.clientAddress(node: node)))
-    }
-    for service in TrafficPlan.Service.allCases {
-      var spec: JSON = ["ports": Self.ports, "ipFamilies": ["IPv4"]]
-      if service.isHeadless { spec["clusterIP"] = "None" }
-      server.apply(Self.id(.services, service.rawValue), ["spec": spec])
+        ObjectID(.nodes, ObjectKey(name: "node-\(node)")), ["status": ["addresses": [address]]])
     }
   }
 
-  func workloadsChanged() {
-    var current: Set<ObjectID> = []
-    for pod in workloads.pods {
-      let id = Self.id(.pods, pod.name)
-      current.insert(id)
-      if server[id] == nil { server.apply(id, Self.pod(on: pod.node, at: pod.address)) }
-      if pod.isTerminating, server[id]?.isTerminating == false {
-        let time = CivilDate.rfc3339(site.simulation.wallMilliseconds)
-        server.patch(id, ["metadata": ["deletionTimestamp": .string(time)]])
-      }
-    }
-    for id in exchange(&podObjects, with: current).subtracting(current).sorted() {
-      server.delete(id)
-    }
-    for service in TrafficPlan.Service.allCases {
-      let id = Self.id(.serviceExports, service.rawValue)
-      if workloads[service].isExported { server.apply(id) } else { server.delete(id) }
-    }
-    endpointController.request()
-  }
+  func workloadsChanged() { application.workloadsChanged() }
 
-  /// A terminating Pod is not ready, and is `serving` while it passes its probe. Source: "EndpointSlices", "Conditions".
-  private func writeEndpointSlices() {
-    for service in TrafficPlan.Service.allCases {
-      let endpoints = workloads.pods.filter { $0.service == service }.map { pod -> JSON in
-        [
-          "addresses": [.string("\(pod.address)")], "nodeName": .string("node-\(pod.node)"),
-          "targetRef": ["kind": "Pod", "name": .string(pod.name)],
-          "conditions": [
-            "ready": .bool(pod.isReady), "serving": .bool(pod.isServing),
-            "terminating": .bool(pod.isTerminating),
-          ],
-        ]
+  /// Deletes the Pods of all gateways. Their replacements start after `length`.
+  func stopGateways(for length: Duration) {
+    gatewaysReturn = max(gatewaysReturn, site.now + length)
+    for replica in 0..<2 {
+      let key = ObjectKey(
+        namespace: OperatorProcess.namespace, name: GatewayWorkloads.name(replica))
+      for delay in [.zero, length] {
+        site.after(delay) { [self] in runGateway(replica, of: ObjectID(.deployments, key)) }
       }
-      server.apply(
-        Self.id(.endpointSlices, "\(service)-own"),
-        labels: [ObjectNames.serviceName: service.rawValue],
-        ["addressType": "IPv4", "ports": Self.ports, "endpoints": .array(endpoints)])
     }
   }
 
   private func objectChanged(_ id: ObjectID) {
+    if id.type == .services { application.countQuota() }
     for node in nodes { node.objectChanged(id) }
     for replica in gateways.keys.sorted() { gateways[replica]?.objectChanged(id) }
     guard id.type == .deployments,
@@ -139,9 +98,9 @@ final class KubernetesCluster: TrafficCluster {
 
   /// Starts or stops the Pod of a gateway's Deployment.
   private func runGateway(_ replica: Int, of id: ObjectID) {
-    guard let deployment = server[id] else {
+    guard let deployment = server[id], site.now >= gatewaysReturn else {
       gateways.removeValue(forKey: replica)?.stop()
-      return
+      return server.patch(id, ["status": ["availableReplicas": 0]])
     }
     if gateways[replica] == nil {
       gateways[replica] = GatewayPod(

@@ -13,6 +13,8 @@ final class SimulatedAPIServer {
   }
   /// Called after an object has changed.
   var onChange: (ObjectID) -> Void = { _ in }
+  /// Returns the reason why an object may not be created.
+  var admission: (ObjectID) -> String? = { _ in nil }
 
   /// The part of an object that one apply owns.
   private struct Part: Hashable {
@@ -60,16 +62,20 @@ final class SimulatedAPIServer {
       return .success(SimulatedCollection.status(429, "TooManyRequests", retryAfter: "1"))
     }
     let body = request.body.flatMap { try? JSON(parsing: $0) } ?? .empty
+    let isApply = request.contentType == APIRequest.apply
+    let isStatus = request.target.prefix { $0 != "?" }.hasSuffix("/status")
+    if self[id] == nil, request.method == .post || (isApply && !isStatus), admission(id) != nil {
+      return .success(SimulatedCollection.status(403, "Forbidden"))
+    }
     if [.get, .post, .put].contains(request.method) {
       return .success(answer(request.method, body, for: id))
     }
-    let isStatus = request.target.prefix { $0 != "?" }.hasSuffix("/status")
-    let isApply = request.contentType == APIRequest.apply
     guard self[id] != nil || (isApply && !isStatus) else {
       return .success(SimulatedCollection.status(404, "NotFound"))
     }
     let uid = body.at("preconditions", "uid") ?? body.at("metadata", "uid")
-    let version = body.at("metadata", "resourceVersion")
+    let version =
+      body.at("preconditions", "resourceVersion") ?? body.at("metadata", "resourceVersion")
     guard uid == nil || uid?.string == self[id]?.uid,
       version == nil || version?.string == self[id]?.resourceVersion
     else {
@@ -98,9 +104,13 @@ final class SimulatedAPIServer {
   }
 
   /// Creates an object, or makes it have these members.
-  func apply(_ id: ObjectID, labels: [String: String] = [:], _ members: [String: JSON?] = [:]) {
+  func apply(
+    _ id: ObjectID, labels: [String: String] = [:], annotations: [String: String] = [:],
+    _ members: [String: JSON?] = [:]
+  ) {
     var body = KubernetesObject(id.type, id.key, members).json
     if !labels.isEmpty { body["metadata"]?["labels"] = .texts(labels) }
+    if !annotations.isEmpty { body["metadata"]?["annotations"] = .texts(annotations) }
     apply(body, to: id, isStatus: false)
   }
 
@@ -115,6 +125,11 @@ final class SimulatedAPIServer {
     uids.remove(object.uid)
     commit(nil, at: id)
     collect(dependentsOf: object.uid)
+  }
+
+  func deleteAll(in namespace: String) {
+    let ids = collections.flatMap { type, all in all.objects.keys.map { ObjectID(type, $0) } }
+    for id in ids.sorted() where id.key.namespace == namespace { delete(id) }
   }
 
   private func apply(_ body: JSON, to id: ObjectID, isStatus: Bool) {

@@ -6,8 +6,8 @@ internal import Operator
 final class SimulatedNode {
   /// The slice's packet rules in the kernel; `nil` if the node does not have the slice.
   private(set) var rules: LoadedRules?
-  /// kube-proxy's rules: the endpoints behind each ClusterIP.
-  private(set) var backends: [IPAddress: [IPAddress]] = [:]
+  /// kube-proxy's rules.
+  private(set) var services: [ProxiedService] = []
   /// The agent applies nothing before this time.
   var stalledUntil = Instant.zero
   /// True while the agent has not acknowledged the generation of its NodeNetwork.
@@ -29,6 +29,8 @@ final class SimulatedNode {
     self.server = server
     self.site = site
   }
+
+  func service(_ name: String) -> ProxiedService? { services.first { $0.name == name } }
 
   func objectChanged(_ id: ObjectID) {
     if id == network, let object = server[id] {
@@ -58,34 +60,15 @@ final class SimulatedNode {
     }
   }
 
-  /// kube-proxy syncs at the first change, and then waits for `minSyncPeriod`, 1 s. It uses the ready endpoints, or else
-  /// those that terminate and still serve. Source: "Virtual IPs and Service Proxies" in the Kubernetes documentation.
+  /// kube-proxy syncs at the first change, and then waits for `minSyncPeriod`, 1 s.
+  /// Source: "Virtual IPs and Service Proxies" in the Kubernetes documentation.
   private func syncProxy(then done: @escaping () -> Void) {
-    var endpoints: [String: [JSON]] = [:]
-    for slice in server.all(.endpointSlices) {
-      guard let service = slice.metadata.at("labels", ObjectNames.serviceName)?.string else {
-        continue
-      }
-      endpoints[service, default: []] += slice.json["endpoints"]?.array ?? []
-    }
-    var next: [IPAddress: [IPAddress]] = [:]
-    for service in server.all(.services) where service.namespace == TrafficPlan.namespace {
-      guard let address = service.spec["clusterIP"]?.address else { continue }
-      let all = endpoints[service.name] ?? []
-      let ready = all.filter { $0.at("conditions", "ready") != false }
-      let draining = all.filter {
-        $0.at("conditions", "serving") != false && $0.at("conditions", "terminating") == true
-      }
-      // An address that several EndpointSlices list counts once.
-      var seen: Set<IPAddress> = []
-      next[address] = (ready.isEmpty ? draining : ready).compactMap {
-        $0["addresses"]?.array?.first?.address
-      }.filter { seen.insert($0).inserted }
+    let next = [TrafficPlan.namespace, OperatorProcess.namespace].flatMap {
+      ProxiedService.all(in: $0, of: server)
     }
     site.after(site.delay(upTo: .milliseconds(300))) { [self] in
-      guard exchange(&backends, with: next) != next else { return }
-      site.log(
-        "kube-proxy of \(network.key): \(next.sorted { $0.key < $1.key }.map { "\($0) \($1)" })")
+      guard exchange(&services, with: next) != next else { return }
+      site.log("kube-proxy of \(network.key): \(next)")
     }
     site.after(.seconds(1), done)
   }

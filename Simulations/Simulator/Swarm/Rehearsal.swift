@@ -50,22 +50,26 @@ public final class Rehearsal {
     public var traceHash: String
     public var simulatedSeconds: Double
     public var events: Int
+    /// The first sight of each open fault. They do not fail the run.
+    public var openFaults: [OpenFault: String] = [:]
   }
 
-  /// Runs a fleet and, for one seed of four each, a pair of gateways, two with relays between them, or clusters with traffic.
+  /// Runs a fleet and, for one seed of four each, a pair of gateways, two with relays between them, and clusters with
+  /// traffic, with twins or with a spread.
   public static func outcome(of seed: UInt64) -> Outcome {
     var outcome = Rehearsal(Plan(seed: seed)).run()
     if seed.isMultiple(of: 4) {
       var tunnel = TunnelRehearsal(seed: seed)
       outcome.violations += tunnel.run()
-    } else if seed % 4 == 2 {
-      var relays = RelayRehearsal(seed: seed)
-      outcome.violations += relays.run()
     } else {
+      if seed % 4 == 2 {
+        var relays = RelayRehearsal(seed: seed)
+        outcome.violations += relays.run()
+      }
       let clusters =
-        TrafficPlan.isRun(for: seed)
-        ? TrafficRehearsal(TrafficPlan(seed: seed)).run()
-        : SpreadRehearsal(SpreadPlan(seed: seed)).run()
+        TrafficPlan.ofSwarm(seed: seed).map { TrafficRehearsal($0).run() }
+        ?? SpreadRehearsal(SpreadPlan(seed: seed)).run()
+      outcome.openFaults = clusters.openFaults
       var trace = TraceHash()
       for part in [outcome, clusters] { trace.add(UInt64(part.traceHash, radix: 16) ?? 0) }
       outcome.traceHash = trace.text

@@ -18,6 +18,8 @@ final class Clients {
   /// takes a part. After this much lag, a refusal by the client's own node is the documented result.
   private static let filterPatience: Duration = .milliseconds(2_500)
 
+  static let noAddress = "the name has no address"
+
   init(of cluster: any TrafficCluster) { self.cluster = cluster }
 
   private var site: Site { cluster.site }
@@ -57,7 +59,7 @@ final class Clients {
     -> String?
   {
     let current = answers.values.compactMap { $0[service]?.addresses }
-    if current.contains(where: \.isEmpty) { return "the name has no address" }
+    if current.contains(where: \.isEmpty) { return Self.noAddress }
     let now = site.now
     let earlier = (cached[service] ?? [:]).filter { now < $0.value }
     cached[service] = earlier
@@ -75,7 +77,7 @@ final class Clients {
   }
 
   /// Follows a connection through the client's node, the tunnel and the serving node.
-  private func failure(
+  func failure(
     from node: Int, to address: IPAddress, _ service: TrafficPlan.Service,
     _ clusters: [any TrafficCluster]
   ) -> String? {
@@ -113,12 +115,12 @@ final class Clients {
     at address: IPAddress, _ service: TrafficPlan.Service, in cluster: any TrafficCluster
   ) -> String? {
     guard let pod = cluster.workloads.pod(at: address) else { return "no Pod has \(address)" }
-    return pod.service == service && pod.isServing && !pod.hasExited
+    return pod.service == service && pod.isServing && !pod.hasExited && !pod.hasCrashed
       ? nil : "Pod \(pod.name) at \(address) does not serve \(service)"
   }
 }
 
 extension IPAddress {
   /// True within 10.251.0.0/16, the range of `SliceRevision`.
-  fileprivate var isSliceAddress: Bool { value >> 16 == 0x0afb }
+  var isSliceAddress: Bool { value >> 16 == 0x0afb }
 }

@@ -39,11 +39,15 @@ struct Expectations {
 
   /// A cluster that leaves loses its tunnels at once, so its departure counts as a fault that stops traffic.
   mutating func sliceChanged(members: [Int], now: Instant) {
-    for service in TrafficPlan.Service.allCases { lastChange[service] = now }
+    allChanged(now: now)
     if joined.keys.contains(where: { !members.contains($0) }) {
       faults.append(Fault(start: now, end: now, stopsTraffic: true))
     }
     joined = Dictionary(uniqueKeysWithValues: members.map { ($0, joined[$0] ?? now) })
+  }
+
+  mutating func allChanged(now: Instant) {
+    for service in TrafficPlan.Service.allCases { lastChange[service] = now }
   }
 
   mutating func faultBegan(lasting length: Duration, stopsTraffic: Bool, now: Instant) {

@@ -60,8 +60,9 @@ final class HostCluster: TrafficCluster, SimulatedPlatform {
   private var services: LocalServices {
     let services = TrafficPlan.Service.allCases.map { service in
       LocalService(
-        service: service.name, ports: [ServicePort(name: "http", port: 80)],
-        endpoints: workloads.pods.filter { $0.service == service && !$0.isTerminating }.map {
+        service: service.name,
+        ports: [ServicePort(name: "http", port: 80, transport: workloads.transport)],
+        endpoints: workloads.pods.filter { $0.service == service && $0.isLive }.map {
           .init(address: $0.address, ready: $0.isReady)
         },
         export: workloads[service].isExported

@@ -50,6 +50,21 @@ struct LoadedRules: CustomStringConvertible {
     }
   }
 
+  /// What a node does with new connections to a ClusterIP before kube-proxy sees them.
+  struct Diversion {
+    /// The share of the slice's clients that goes to `targets`.
+    var permille: Int64
+    var targets: [IPAddress]
+    /// The endpoints for all other clients; empty if kube-proxy chooses.
+    var local: [IPAddress]
+
+    init(_ json: JSON) {
+      func hosts(_ field: String) -> [IPAddress] { (json[field]?.array ?? []).compactMap(\.host) }
+      permille = json["permille"]?.integer ?? 0
+      (targets, local) = (permille > 0 ? hosts("targets") : [], hosts("local"))
+    }
+  }
+
   /// The source address of this node's clients in the slice.
   var nodeAddress: IPAddress?
   /// The real addresses that may enter the slice.
@@ -57,6 +72,8 @@ struct LoadedRules: CustomStringConvertible {
   /// The real addresses of endpoints, keyed by slice address.
   var targets: [IPAddress: IPAddress] = [:]
   var filter: Filter?
+  /// Keyed by ClusterIP.
+  var diversions: [IPAddress: Diversion] = [:]
 
   /// Reads a slice of a NodeNetwork.
   init(_ json: JSON) {
@@ -68,6 +85,9 @@ struct LoadedRules: CustomStringConvertible {
       }
     }
     filter = json["access"].map(Filter.init)
+    for diversion in json["diversions"]?.array ?? [] {
+      if let address = diversion["clusterIP"]?.host { diversions[address] = Diversion(diversion) }
+    }
   }
 
   init(_ slice: NodeSlice) {
@@ -79,13 +99,18 @@ struct LoadedRules: CustomStringConvertible {
 
   var description: String {
     let served = targets.sorted { $0.key < $1.key }.map { "\($0) to \($1)" }
-    guard let filter, filter.isEnforced else { return "serves \(served)" }
-    return
-      "serves \(served), lets clients call \(filter.outbound.flatMap { $0.destinations ?? [] })"
+    let diverted = diversions.sorted { $0.key < $1.key }.map {
+      ", diverts \($1.permille) of 1000 for \($0) to \($1.targets) and outsiders to \($1.local)"
+    }
+    let text = "serves \(served)" + diverted.joined()
+    guard let filter, filter.isEnforced else { return text }
+    return "\(text), lets clients call \(filter.outbound.flatMap { $0.destinations ?? [] })"
   }
 }
 
 extension JSON {
   var address: IPAddress? { string.flatMap { IPAddress($0) } }
+  /// The address of `ADDRESS:PORT`.
+  fileprivate var host: IPAddress? { string.flatMap { IPEndpoint($0) }?.address }
   fileprivate var addresses: [IPAddress] { (array ?? []).compactMap(\.address) }
 }

@@ -29,7 +29,14 @@ struct SliceRevision {
         cluster: "c\($0 + 1)", namespaces: [TrafficPlan.namespace],
         gateway: MemberGateway(replicas: plan.clusters[$0].gateways))
     }
-    manifest.dns = SliceDNS(ttl: .seconds(Int64(settings.ttl)), policy: settings.policy)
+    manifest.dns = SliceDNS(
+      ttl: .seconds(Int64(settings.ttl)), policy: settings.policy, ordinaryNames: plan.twins != nil)
+    manifest.traffic.followsReplicas = plan.twins?.followsReplicas == true
+    if let weight = settings.firstWeight {
+      manifest.traffic.policies = [
+        TrafficPolicy(services: ["*"], weights: ["c1": weight, "c2": 100 - weight])
+      ]
+    }
     manifest.qos.ceilingKbps = ceilingKbps
     return manifest
   }

@@ -8,6 +8,8 @@ internal import Tunnel
 /// Starts the platform of each peer in a `TrafficRehearsal`, and checks invariants 18 to 21 of `Simulations/README.md`.
 final class TrafficInvariants: Observer {
   private(set) var violations: [String] = []
+  /// The first sight of each open fault.
+  private(set) var openFaults: [OpenFault: String] = [:]
   private unowned let rehearsal: TrafficRehearsal
   /// The last changeset that each peer's process has reported in force, keyed by machine.
   private var inForce: [Int: Digest] = [:]
@@ -18,6 +20,11 @@ final class TrafficInvariants: Observer {
 
   func violate(_ sentence: String) {
     violations.append("at \(Int((now - .zero).milliseconds)) ms: \(sentence)")
+  }
+
+  func meet(_ fault: OpenFault, _ sentence: @autoclosure () -> String) {
+    guard openFaults[fault] == nil else { return }
+    openFaults[fault] = "at \(Int((now - .zero).milliseconds)) ms: \(sentence())"
   }
 
   func booted(_ machine: Int, _ simulation: Simulation) {
@@ -65,8 +72,26 @@ final class TrafficInvariants: Observer {
         guard let reason = clients.failure(calling: service, among: rehearsal.clusters) else {
           continue
         }
-        violate("18: a request of c\(index + 1) for \(service) fails: \(reason)")
+        let sentence = "18: a request of c\(index + 1) for \(service) fails: \(reason)"
+        if reason == Clients.noAddress, hasStartedBlind(index) {
+          meet(.blindStart, sentence)
+        } else {
+          violate(sentence)
+        }
       }
+    }
+  }
+
+  private func hasStartedBlind(_ index: Int) -> Bool {
+    func start(_ parts: [Outages.Part], _ clusters: [Int]) -> Instant? {
+      rehearsal.outages.start(of: parts, in: clusters, at: now, lag: .zero)
+    }
+    let others = rehearsal.clusters.indices.filter { $0 != index }
+    guard rehearsal.plan.twins != nil, let loss = start([.apiServer], [index]),
+      (start([.gossip], [index]) ?? start([.gossip, .peers], others)) != nil
+    else { return false }
+    return rehearsal.clusters[index].site.peers.contains {
+      rehearsal.simulation.machines[$0].started > loss
     }
   }
 

@@ -29,8 +29,13 @@ public struct TrafficPlan: Sendable {
     var ttl: Int
     /// The access rules allow all clients in every mode.
     var access: SliceAccess.Mode
+    /// The first cluster's weight, of 100; the second has the rest. It replaces `policy`.
+    var firstWeight: Int?
 
-    var description: String { "policy \(policy), ttl \(ttl) s, access \(access)" }
+    var description: String {
+      "policy \(policy), ttl \(ttl) s, access \(access)"
+        + (firstWeight.map { ", c1 weighs \($0) %" } ?? "")
+    }
   }
 
   /// The way in which a cluster loses one of two peers.
@@ -55,7 +60,14 @@ public struct TrafficPlan: Sendable {
     case losePeer(Int, isLeader: Bool, Loss, keepsVolume: Bool, for: Duration)
     /// The follower takes the Lease of a living leader, which goes on until its next renewal.
     case usurp(Int)
+    case switchSelector(Int, Service)
+    case addService(Int)
     // Faults.
+    /// The user deletes the Service that has a twin, and creates it again.
+    case recreate(Int, after: Duration, withExport: Bool)
+    case restore(Int, servicesAfter: Duration)
+    case crashPod(Int, Service, reportedAfter: Duration)
+    case stopGateways(Int, for: Duration)
     /// All peers of the cluster crash.
     case restart(Int, after: Duration)
     case apiServer(Int, APIServerTrouble, for: Duration)
@@ -83,6 +95,16 @@ public struct TrafficPlan: Sendable {
           "the \(isLeader ? "leader" : "follower") of c\(index + 1) \(loss.rawValue), and returns "
             + "\(keepsVolume ? "with" : "without") its volume after \(length)"
         case .usurp(let index): "the follower of c\(index + 1) takes the Lease"
+        case .switchSelector(let index, let service):
+          "c\(index + 1) selects other Pods for \(service)"
+        case .addService(let index): "c\(index + 1) creates a further Service"
+        case .recreate(let index, let gap, let withExport):
+          "c\(index + 1) deletes the twins\(withExport ? " and its exports" : "") for \(gap)"
+        case .restore(let index, let gap):
+          "c\(index + 1) deletes and restores the namespace, its Services after \(gap)"
+        case .crashPod(let index, let service, let delay):
+          "a Pod of \(service) crashes in c\(index + 1), reported after \(delay)"
+        case .stopGateways(let index, let length): "c\(index + 1) has no gateway for \(length)"
         case .restart(let index, let delay): "c\(index + 1) has no peer for \(delay)"
         case .apiServer(let index, let trouble, let length):
           "the API server of c\(index + 1) is \(trouble) for \(length)"
@@ -112,7 +134,11 @@ public struct TrafficPlan: Sendable {
   /// How long a terminating Pod serves, which is how long any change may take to reach all clients: the longest TTL, and
   /// 8 s for a slow agent on each side and for kube-proxy.
   let grace: Duration
+  /// `nil` if the slice has no ordinary names.
+  var twins: Twins?
+}
 
+extension TrafficPlan {
   /// Returns true for the seeds of the swarm that have clusters with traffic.
   public static func isRun(for seed: UInt64) -> Bool { seed % 4 == 1 }
 
@@ -166,11 +192,12 @@ public struct TrafficPlan: Sendable {
       return "c\(index + 1) is \(kind) and has \(exports)"
         + (index == abandoned ? ", and loses its peers in the end" : "")
     }
-    return (parts + ["\(settings)", "Pods terminate for \(grace)"]).joined(separator: "; ")
+    let rest = [twins?.description, "\(settings)", "Pods terminate for \(grace)"]
+    return (parts + rest.compactMap { $0 }).joined(separator: "; ")
   }
 
   /// The first cluster exports both services, so that clients have something to lose.
-  private static func cluster(_ index: Int, _ rng: inout SeededGenerator) -> Cluster {
+  static func cluster(_ index: Int, _ rng: inout SeededGenerator) -> Cluster {
     let isHost = rng.happens(0.25)
     let delays = (0..<(isHost ? 1 : 1 + rng.below(2))).map { _ -> Duration in
       rng.happens(0.25) ? .milliseconds(isHost ? 500 : 1_500) : .milliseconds(isHost ? 50 : 300)
@@ -184,7 +211,7 @@ public struct TrafficPlan: Sendable {
       peers: !isHost && rng.happens(0.4) ? 2 : 1, replicas: replicas)
   }
 
-  private static func handover(in index: Int, hasFaults: Bool, _ rng: inout SeededGenerator)
+  static func handover(in index: Int, hasFaults: Bool, _ rng: inout SeededGenerator)
     -> Action
   {
     if rng.happens(0.15) { return .usurp(index) }
@@ -194,7 +221,7 @@ public struct TrafficPlan: Sendable {
       for: .milliseconds(200 + rng.below(loss == nil ? 6_000 : 25_000)))
   }
 
-  private static func settings(_ longestTTL: Int, _ rng: inout SeededGenerator) -> Settings {
+  static func settings(_ longestTTL: Int, _ rng: inout SeededGenerator) -> Settings {
     Settings(
       policy: rng.pick([.local, .local, .nearest, .all]) ?? .local,
       ttl: rng.happens(0.5) ? longestTTL : rng.below(longestTTL + 1),

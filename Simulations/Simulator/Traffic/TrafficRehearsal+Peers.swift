@@ -61,6 +61,7 @@ extension TrafficRehearsal {
     guard loss == .stops else {
       // The Lease expires after 15 s, which the follower notices within 10 s more.
       expectations.faultBegan(lasting: .seconds(10), stopsTraffic: false, now: simulation.now)
+      outages.record(.peers, of: site.index, from: simulation.now, for: .seconds(10))
       return end()
     }
     lost.isStopping = true

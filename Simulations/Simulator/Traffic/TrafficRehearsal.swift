@@ -13,6 +13,7 @@ public final class TrafficRehearsal {
   private(set) var clusters: [any TrafficCluster] = []
   private(set) var clients: [Clients] = []
   var expectations: Expectations
+  var outages = Outages()
   /// The admin's latest change.
   private(set) var revision: SliceRevision
   private(set) var changeset: Digest?
@@ -21,6 +22,9 @@ public final class TrafficRehearsal {
   var lastReturn = Instant.zero
   private(set) var set = SimulatedClusterSet()
   private let log: EventLog
+  private var twinRules: [TwinRule] = []
+  /// The clusters that gossip does not reach, once for each cut.
+  private var isolated: [Int] = []
 
   /// The time between two rounds of requests.
   static let requestInterval: Duration = .milliseconds(100)
@@ -72,13 +76,15 @@ public final class TrafficRehearsal {
     {
       simulation.run(for: Self.requestInterval)
       invariants.checkRequests()
+      for rule in twinRules { rule.check() }
     }
     if invariants.violations.isEmpty { invariants.checkEnd() }
     if invariants.violations.isEmpty, let index = plan.abandoned { abandon(index) }
     return Rehearsal.Outcome(
       violations: invariants.violations, traceHash: simulation.trace.text,
-      simulatedSeconds: (simulation.now - .zero).milliseconds / 1_000, events: simulation.eventCount
-    )
+      simulatedSeconds: (simulation.now - .zero).milliseconds / 1_000,
+      events: simulation.eventCount,
+      openFaults: invariants.openFaults)
   }
 
   private func createClusters() {
@@ -98,13 +104,18 @@ public final class TrafficRehearsal {
       let site = Site(
         index, name: configurations[index][0].cluster, peers: peers, simulation, tunnels: tunnels,
         events: log)
-      let workloads = Workloads(site, nodes: wanted.ruleDelays.count, grace: plan.grace)
+      let workloads = Workloads(
+        site, nodes: wanted.ruleDelays.count, grace: plan.grace,
+        transport: plan.twins?.kind == .datagrams ? .udp : .tcp)
       let cluster: any TrafficCluster =
         wanted.isHost
         ? HostCluster(site, workloads, loadDelay: wanted.ruleDelays[0])
-        : KubernetesCluster(site, workloads, agentDelays: wanted.ruleDelays)
+        : KubernetesCluster(site, workloads, plan: plan)
       clusters.append(cluster)
       clients.append(Clients(of: cluster))
+      if let twins = plan.twins, let cluster = cluster as? KubernetesCluster {
+        twinRules.append(TwinRule(cluster, twins, in: self))
+      }
       workloads.onChange = { [unowned self] in workloadsChanged($0, in: index) }
       for service in TrafficPlan.Service.allCases {
         let replicas = wanted.replicas[service]
@@ -144,11 +155,30 @@ public final class TrafficRehearsal {
     case .changeMembers:
       next.members = Array(clusters.indices.dropLast(plan.isLastMember ? 1 : 0))
       apply(next)
+    case .switchSelector(let index, let service):
+      clusters[index].workloads.switchSelector(of: service)
+    case .addService(let index): kubernetes(index)?.application.addService()
+    case .recreate(let index, let gap, let withExport):
+      guard let application = kubernetes(index)?.application else { return }
+      application.recreate(after: gap, withExport: withExport)
+      fail(.service, of: index, for: gap)
+    case .restore(let index, let gap):
+      guard let application = kubernetes(index)?.application else { return }
+      application.restore(servicesAfter: gap)
+      fail(.service, of: index, for: Application.deletionTime + gap)
+    case .crashPod(let index, let service, let delay):
+      clusters[index].workloads.crashPod(of: service, reportedAfter: delay)
+      expectations.faultBegan(lasting: delay, stopsTraffic: true, now: simulation.now)
+    case .stopGateways(let index, let length):
+      guard let cluster = kubernetes(index) else { return }
+      cluster.stopGateways(for: length)
+      fail(.gateways, of: index, for: length)
     case .restart(let index, let length):
       let peers = clusters[index].site.peers
       guard peers.allSatisfy({ simulation.peer($0)?.isBare == false }) else { return }
       for machine in peers { crash(machine) }
-      fault(lasting: length, stopsTraffic: plan.clusters[index].isHost) {
+      if plan.clusters[index].isHost { fail(.gateways, of: index, for: length) }
+      fail(.peers, of: index, for: length) {
         for machine in peers { $0.restart(machine) }
       }
     case .losePeer(let index, let isLeader, let loss, let keepsVolume, let length):
@@ -165,24 +195,48 @@ public final class TrafficRehearsal {
         }
       }
     case .apiServer(let index, let trouble, let length):
-      guard let server = (clusters[index] as? KubernetesCluster)?.server else { return }
+      guard let server = kubernetes(index)?.server else { return }
       server.trouble = trouble
-      fault(lasting: length) { _ in server.trouble = nil }
+      fail(.apiServer, of: index, for: length) { _ in server.trouble = nil }
     case .isolate(let index, let length):
-      simulation.partition { cluster(of: $0) == index ? 1 : 0 }
-      fault(lasting: length) { $0.heal() }
+      isolated.append(index)
+      cutGossip()
+      fail(.gossip, of: index, for: length) { [unowned self] _ in
+        if let cut = isolated.firstIndex(of: index) { isolated.remove(at: cut) }
+        cutGossip()
+      }
     case .stallAgent(let index, let length):
-      guard let node = (clusters[index] as? KubernetesCluster)?.nodes.first else { return }
+      guard let node = kubernetes(index)?.nodes.first else { return }
       node.stalledUntil = simulation.now + length
-      fault(lasting: length) { _ in }
+      fail(.agent, of: index, for: length)
     }
   }
 
-  private func fault(
-    lasting length: Duration, stopsTraffic: Bool = false, end: @escaping (Simulation) -> Void
+  private func kubernetes(_ index: Int) -> KubernetesCluster? {
+    clusters[index] as? KubernetesCluster
+  }
+
+  private func cutGossip() {
+    guard !isolated.isEmpty else { return simulation.heal() }
+    simulation.partition { isolated.contains(cluster(of: $0)) ? cluster(of: $0) + 1 : 0 }
+  }
+
+  private func fail(
+    _ part: Outages.Part, of index: Int, for length: Duration,
+    end: @escaping (Simulation) -> Void = { _ in }
   ) {
-    expectations.faultBegan(lasting: length, stopsTraffic: stopsTraffic, now: simulation.now)
-    simulation.schedule(at: simulation.now + length, end)
+    outages.record(part, of: index, from: simulation.now, for: length)
+    let stopsTraffic = part == .gateways || part == .service
+    // Only the faults of twins are long enough for backoffs to grow.
+    let backoff: Duration =
+      plan.twins == nil ? .zero : max(.zero, part.recovery(after: length) - Expectations.recovery)
+    expectations.faultBegan(
+      lasting: length + backoff, stopsTraffic: stopsTraffic, now: simulation.now)
+    simulation.schedule(at: simulation.now + length) { [unowned self] in
+      // The return is a change, which another fault can keep from the clients.
+      if stopsTraffic { expectations.allChanged(now: simulation.now) }
+      end($0)
+    }
   }
 
   /// The admin applies a manifest at the first peer, if that peer runs and has the state.
@@ -193,7 +247,7 @@ public final class TrafficRehearsal {
     if simulation.machines.contains(where: {
       $0.started > .zero && simulation.now - $0.started < .seconds(10)
     }) {
-      fault(lasting: .zero) { _ in }
+      expectations.faultBegan(lasting: .zero, stopsTraffic: false, now: simulation.now)
     }
     var next = wanted
     next.number += 1

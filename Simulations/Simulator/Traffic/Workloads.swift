@@ -1,4 +1,5 @@
 internal import Base
+internal import Slices
 
 /// The Deployments of one cluster, and their Pods. On a host, a deployment tool does the same with processes.
 ///
@@ -15,8 +16,13 @@ final class Workloads {
     var isTerminating = false
     /// True after its process has ended. The kubelet reports that up to 3 s later.
     var hasExited = false
+    /// True from a crash of its process until the restart.
+    var hasCrashed = false
+    /// False once the Service selects other Pods.
+    var isSelected = true
 
-    var isReady: Bool { isServing && !isTerminating }
+    var isLive: Bool { isSelected && !isTerminating }
+    var isReady: Bool { isServing && isLive }
   }
 
   struct Deployment {
@@ -31,6 +37,14 @@ final class Workloads {
   private(set) var pods: [Pod] = []
   /// Called after a Pod or the export of a service has changed.
   var onChange: (TrafficPlan.Service) -> Void = { _ in }
+  let transport: TransportProtocol
+  /// True while the namespace is deleted. Its Pods end at once.
+  var isSuspended = false {
+    didSet {
+      pods = []
+      for service in TrafficPlan.Service.allCases { changed(service) }
+    }
+  }
 
   private let site: Site
   private let nodes: Int
@@ -39,7 +53,8 @@ final class Workloads {
   private var deployments: [TrafficPlan.Service: Deployment] = [:]
   private var created = 0
 
-  init(_ site: Site, nodes: Int, grace: Duration) {
+  init(_ site: Site, nodes: Int, grace: Duration, transport: TransportProtocol) {
+    self.transport = transport
     self.site = site
     self.nodes = nodes
     self.grace = grace
@@ -65,6 +80,28 @@ final class Workloads {
     for index in pods.indices where pods[index].service == service { pods[index].hasExited = true }
   }
 
+  /// Points the Service at a second set of ready Pods. The first set runs on for 12 s.
+  func switchSelector(of service: TrafficPlan.Service) {
+    var ready = self[service]
+    ready.readinessDelay = .zero
+    for pod in pods where pod.service == service && pod.isLive {
+      start(service, ready)
+      update(pod, "is not selected") { $0.isSelected = false }
+      site.after(.seconds(12)) { [self] in terminate(pod) }
+    }
+  }
+
+  /// Crashes one ready Pod. The kubelet reports that after `delay`, and restarts the Pod 5 s later.
+  func crashPod(of service: TrafficPlan.Service, reportedAfter delay: Duration) {
+    guard let pod = pods.first(where: { $0.service == service && $0.isReady && !$0.hasCrashed })
+    else { return }
+    update(pod, "crashes") { $0.hasCrashed = true }
+    site.after(delay) { [self] in update(pod, "is not ready") { $0.isServing = false } }
+    site.after(delay + .seconds(5)) { [self] in
+      update(pod, "restarts") { ($0.hasCrashed, $0.isServing) = (false, !$0.isTerminating) }
+    }
+  }
+
   private func changed(_ service: TrafficPlan.Service) {
     onChange(service)
     site.after(site.delay(upTo: .milliseconds(40))) { [self] in reconcile(service) }
@@ -72,8 +109,9 @@ final class Workloads {
 
   /// Starts or terminates one Pod, if the Deployment needs it.
   private func reconcile(_ service: TrafficPlan.Service) {
+    guard !isSuspended else { return }
     let wanted = self[service]
-    let live = pods.filter { $0.service == service && !$0.isTerminating }
+    let live = pods.filter { $0.service == service && $0.isLive }
     let new = live.filter { $0.revision == wanted.revision }
     let old = live.filter { $0.revision != wanted.revision }
     if let pod = old.first(where: { !$0.isReady }) {

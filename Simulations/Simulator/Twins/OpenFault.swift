@@ -1,0 +1,29 @@
+/// A known fault that the runs with twins show, and that is not a violation under the conditions that its check names.
+///
+/// Each has a seed in `Simulations/failed-seeds.txt` that has to show it, so a fix has to remove its case.
+public enum OpenFault: String, CaseIterable, Sendable {
+  /// A peer that restarts while gossip is cut does not correct the endpoints and diversions that it found.
+  case unconfirmedPeer = "unconfirmed-peer"
+  /// A peer that starts without its API server, and does not hear a cluster, has no address for that cluster's names.
+  case blindStart = "blind-start"
+  /// A node goes on diverting after its agent, or the cluster's last gateway, has stopped.
+  case orphanedDiversion = "orphaned-diversion"
+  /// A node's own list of local Pods has one that kube-proxy has dropped.
+  case staleLocalList = "stale-local-list"
+  /// With `span=true`, kube-proxy uses borrowed endpoints before the node has its rules for them, or after it dropped those.
+  case spanOutOfStep = "span-out-of-step"
+  /// kube-proxy moves a diverted UDP flow, because the Service does not list its endpoint.
+  case movedFlow = "moved-flow"
+  /// Without a leader or an API server, nodes keep to remote endpoints that no longer answer.
+  case noFailoverOnNodes = "no-failover-on-nodes"
+  /// A dead Pod of another cluster gets connections until its kubelet reports it.
+  case unprobedEndpoint = "unprobed-endpoint"
+  /// A cluster that is heard again gets connections for its old endpoints, until its present ones have arrived.
+  case staleAfterSilence = "stale-after-silence"
+  /// Clients outside the slice meet borrowed endpoints beside the first ready Pod, until the leader has reacted.
+  case outsiderAtFirstPod = "outsider-at-first-pod"
+  /// Pods outside the slice meet the reserve beside the last, terminating Pod, until the leader has reacted.
+  case outsiderAtLastPod = "outsider-at-last-pod"
+  /// A headless name gives them the addresses of other clusters.
+  case outsiderOfHeadless = "outsider-of-headless"
+}

@@ -1,0 +1,168 @@
+internal import Base
+internal import Slices
+
+/// Judges the differences between a Service and its twin in one cluster, by what has happened in the simulated world.
+struct TwinVerdicts {
+  enum Verdict {
+    case allowed
+    case open(OpenFault)
+    case violation
+  }
+
+  /// From a change in the cluster until kube-proxy has the leader's answer: two of its syncs, and a handover.
+  private static let proxyLag: Duration = .seconds(3)
+  /// From a change anywhere until all nodes follow: 2 s to notice it, and two rounds of a slow agent.
+  private static let nodeLag: Duration = .seconds(6)
+  /// `docs/traffic.md`: borrowed endpoints stay for up to 40 s after a recovery.
+  private static let hysteresis: Duration = .seconds(40)
+  /// `docs/traffic.md`: a cluster that is not heard comes last after 15 s, and gossip takes 3 s to miss it.
+  private static let demotion: Duration = .seconds(18)
+
+  private unowned let rehearsal: TrafficRehearsal
+  private let cluster: KubernetesCluster
+  private let twins: TrafficPlan.Twins
+  /// The cluster that last served each slice address.
+  private var servers: [IPAddress: Int] = [:]
+  /// When each slice address last led to a dead Pod that its kubelet called serving.
+  private var lastUnreported: [IPAddress: Instant] = [:]
+  /// When each local address last belonged to a Pod that its kubelet called serving.
+  private var lastServing: [IPAddress: Instant] = [:]
+  private var hasReadyPod = true
+  /// When the Service last got its first ready Pod, and when it last lost its last one.
+  private var (lastArrival, lastDeparture) = (Instant.zero, Instant.zero)
+  /// When each node last had a list of local Pods, or needed none because kube-proxy used no borrowed endpoint.
+  private var lastInStep: [Int: Instant] = [:]
+  private var mostReady = 0
+  /// The time until which the policy may choose other clusters.
+  private var mayLeaveUntil = Instant.zero
+
+  init(_ cluster: KubernetesCluster, _ twins: TrafficPlan.Twins, in rehearsal: TrafficRehearsal) {
+    self.rehearsal = rehearsal
+    self.cluster = cluster
+    self.twins = twins
+  }
+
+  private var now: Instant { cluster.site.now }
+  private var home: Int { cluster.site.index }
+
+  /// Looks at the world. Call it before each round of requests.
+  mutating func observe() {
+    // A terminating Pod may get new connections only while no cluster has a ready one.
+    let isLastResort = !rehearsal.clusters.contains { $0.workloads.offers(twins.service) }
+    for other in rehearsal.clusters {
+      for (address, target) in other.rules.flatMap({ $0?.targets ?? [:] }) {
+        servers[address] = other.site.index
+        if let pod = other.workloads.pod(at: target), pod.isServing,
+          pod.hasCrashed || (pod.hasExited && isLastResort)
+        {
+          lastUnreported[address] = now
+        }
+      }
+    }
+    for (index, node) in cluster.nodes.enumerated() {
+      let service = node.service(twins.service.rawValue)
+      let list = service?.clusterIP.flatMap { node.rules?.diversions[$0]?.local } ?? []
+      if !list.isEmpty || service?.backends.contains(where: \.isSliceAddress) != true {
+        lastInStep[index] = now
+      }
+    }
+    let pods = cluster.workloads.pods.filter { $0.service == twins.service && $0.isSelected }
+    for pod in pods where pod.isServing { lastServing[pod.address] = now }
+    let ready = outage([.service], lag: .zero) == nil ? pods.count(where: \.isReady) : 0
+    if exchange(&hasReadyPod, with: ready > 0) != (ready > 0) {
+      if hasReadyPod { lastArrival = now } else { lastDeparture = now }
+    }
+    let settings = rehearsal.revision.settings
+    if settings.policy == .all || settings.firstWeight != nil || twins.kind == .headless {
+      mayLeaveUntil = max(mayLeaveUntil, now)
+    }
+    mostReady = max(mostReady, ready)
+    let replicas = cluster.workloads[twins.service].replicas
+    let usual = twins.followsReplicas && replicas > 0 ? min(mostReady, replicas) : mostReady
+    if ready == 0 || ready * 100 < usual * 70 { mayLeaveUntil = now + Self.hysteresis }
+  }
+
+  /// Judges a connection that another cluster answers.
+  func onLeaving(by route: TwinRule.Route) -> Verdict {
+    // A cluster follows the last policy that it could learn and apply.
+    let since = outage(Outages.Part.allCases, in: Array(rehearsal.clusters.indices)) ?? now
+    return since < mayLeaveUntil + Self.nodeLag ? .allowed : .violation
+  }
+
+  /// Judges a connection that fails.
+  func onFailure(of route: TwinRule.Route) -> Verdict {
+    let verdict =
+      !route.address.isSliceAddress
+      ? onLocalFailure(route)
+      : route.client == .member ? onRemoteFailure(route) : onStrayOutsider(route)
+    if case .violation = verdict, hasRestartedAlone { return .open(.unconfirmedPeer) }
+    return verdict
+  }
+
+  private func onLocalFailure(_ route: TwinRule.Route) -> Verdict {
+    let since = outage([.peers, .apiServer, .agent]) ?? now
+    return route.isDiverted && since < (lastServing[route.address] ?? .zero) + Self.nodeLag
+      ? .open(.staleLocalList) : .violation
+  }
+
+  private func onStrayOutsider(_ route: TwinRule.Route) -> Verdict {
+    if twins.kind == .headless { return .open(.outsiderOfHeadless) }
+    let lastReaction = outage([.peers, .apiServer], lag: Self.proxyLag) ?? now
+    if lastReaction < lastArrival + Self.proxyLag { return .open(.outsiderAtFirstPod) }
+    if twins.kind == .clusterIP, lastReaction < lastDeparture + Self.proxyLag {
+      return .open(.outsiderAtLastPod)
+    }
+    return isOutOfStep(route) ? .open(.spanOutOfStep) : .violation
+  }
+
+  private func isOutOfStep(_ route: TwinRule.Route) -> Bool {
+    guard twins.kind == .spanning, let last = lastInStep[route.node], last < now else {
+      return false
+    }
+    return outage([.peers, .apiServer, .agent]) ?? now < max(last, lastArrival) + Self.nodeLag
+  }
+
+  private func onRemoteFailure(_ route: TwinRule.Route) -> Verdict {
+    guard case .allowed = onLeaving(by: route), let remote = servers[route.address] else {
+      return .violation
+    }
+    if let start = outage([.gateways], in: [home, remote]), now < start + Self.nodeLag {
+      return .allowed
+    }
+    if let last = lastUnreported[route.address], now < last + Self.nodeLag {
+      return last == now ? .open(.unprobedEndpoint) : .allowed
+    }
+    // A cluster that cannot report its changes loses the requests for Pods that have gone.
+    if outage([.apiServer, .agent, .service], in: [remote]) != nil { return .allowed }
+    for start in [outage([.peers], in: [remote]), outage([.gossip], in: [home, remote])] {
+      if let start, now < start + Self.demotion + Self.nodeLag { return .allowed }
+    }
+    if rehearsal.outages.isRecovering(.peers, in: [remote], at: now)
+      || rehearsal.outages.isRecovering(.gossip, in: [home, remote], at: now)
+    {
+      return .open(.staleAfterSilence)
+    }
+    if isOutOfStep(route) { return .open(.spanOutOfStep) }
+    if route.isDiverted, outage(route.node == 0 ? [.agent, .gateways] : [.gateways]) != nil {
+      return .open(.orphanedDiversion)
+    }
+    return outage([.peers, .apiServer]) == nil ? .violation : .open(.noFailoverOnNodes)
+  }
+
+  /// True if a peer of the cluster has started during a cut of gossip that still lasts.
+  private var hasRestartedAlone: Bool {
+    guard let cut = outage([.gossip], in: rehearsal.clusters.count == 2 ? [0, 1] : [home]) else {
+      return false
+    }
+    return cluster.site.peers.contains {
+      rehearsal.simulation.machines[$0].started > cut
+    }
+  }
+
+  /// Returns the time since which one of these parts has been out; `nil` if all work.
+  private func outage(_ parts: [Outages.Part], in clusters: [Int]? = nil, lag: Duration = nodeLag)
+    -> Instant?
+  {
+    rehearsal.outages.start(of: parts, in: clusters ?? [home], at: now, lag: lag)
+  }
+}
