@@ -57,17 +57,26 @@ import Testing
   }
 
   @Test(arguments: [
-    (["kubectl-label"], "Override", 1), (["kubectl-label"], "Merge", 0),
+    (["kubectl-label"], "Override", 2), (["kubectl-label"], "Merge", 0),
     (["kustomize-controller"], "", 0),
     (["kubectl-label", "kustomize-controller"], "", 0),
   ])
   func aLabelThatFluxWillRemoveIsReported(managers: [String], policy: String, count: Int) {
-    let fields: JSON = ["f:metadata": ["f:labels": ["f:starling.dev/slice": .empty]]]
+    let fields: JSON = [
+      "f:metadata": [
+        "f:labels": [
+          "f:starling.dev/slice": .empty, "f:stand-in.starling.dev/db": .empty, "f:team": .empty,
+        ]
+      ]
+    ]
     let entries = managers.map { manager -> JSON in
       ["manager": .string(manager), "fieldsV1": fields]
     }
     let metadata: JSON = [
       "annotations": .texts(["kustomize.toolkit.fluxcd.io/ssa": policy]),
+      "labels": .texts([
+        "starling.dev/slice": "blue", "stand-in.starling.dev/db": "false", "team": "x",
+      ]),
       "managedFields": .array(entries),
     ]
     var probes = ClusterProbes()

@@ -1,4 +1,5 @@
 public import Base
+internal import Kubernetes
 internal import Slices
 
 /// The results of a peer's requests to its own Kubernetes cluster. A request that was not made leaves the default.
@@ -44,7 +45,10 @@ public struct ClusterProbes: Sendable {
     }
     for metadata in fluxNamespaces.compactMap({ $0["metadata"] })
     where metadata["deletionTimestamp"] == nil {
-      for label in [NamespaceLabels.name, ClusterServices.spanKey]
+      let labels = (metadata["labels"]?.members ?? []).map(\.name).filter {
+        [ObjectNames.slice, ObjectNames.span].contains($0) || $0.hasPrefix(ObjectNames.standInWish)
+      }
+      for label in labels
       where GitOpsTool.fluxRemoves(label: label, from: metadata) {
         out.append(
           Finding(

@@ -64,7 +64,7 @@ struct Cure {
     case .spreadShort:
       "Correct the entry, or give its clusters room or consent. `explain` has the cure for each cluster."
     case .spreadLimited:
-      "Correct what the message names, so that the cluster can take replicas over."
+      "Correct what the message names, or leave the cluster out of the spread's `order`."
     case .olderSigner:
       "Upgrade the cluster. Until then, annotate its Slice objects with starling.dev/on-delete=Keep."
     case .nameAmbiguous:

@@ -55,7 +55,7 @@ actor OperatorExecutor: PassExecutor {
     NodeStatus.counts(latest.withLock { $0.networks }?.objects ?? [])
   }
   var refusals: [ServiceExportReconciler.Refusal] { core.refusals }
-  var warnings: [EventRecorder.Statement] { core.warnings }
+  var warnings: [EventRecorder.Statement] { core.warnings + signer.warnings }
   var callers: Callers { core.callers }
 
   func prepare() async -> [Controller.Input] {
