@@ -13,7 +13,8 @@ extension PodConnector {
   /// Of all output of one command.
   static let outputLimit = 16 << 20
 
-  /// Runs a command in a container and waits for its end.
+  /// Runs a command in a container and waits for its end. A command cannot be repeated, so a busy server has all of
+  /// `timeout` to accept the connection.
   ///
   /// - Parameter input: for its standard input, which then ends.
   package func run(
@@ -28,7 +29,8 @@ extension PodConnector {
     ).target
     return try await withDeadline(timeout) {
       // The fifth version is the first in which standard input can end.
-      let stream = try await open(target, subprotocol: "v5.channel.k8s.io")
+      let stream = try await open(
+        target, subprotocol: "v5.channel.k8s.io", patience: TimeAmount(timeout))
       return try await stream.channel.executeThenClose { inbound, outbound in
         if let input {
           for start in stride(from: 0, to: input.count, by: 32 << 10) {

@@ -22,17 +22,21 @@ package struct PodConnector: Sendable {
     source = CredentialSource.of(access)
   }
 
-  /// - Parameter target: path and query of a Pod's subresource.
+  /// - Parameters:
+  ///   - target: path and query of a Pod's subresource.
+  ///   - patience: for the TCP connection.
   /// - Throws: `TransportFailure`, or `APIFailure` where the server refused.
-  func open(_ target: String, subprotocol: String) async throws -> PodStream {
+  func open(
+    _ target: String, subprotocol: String, patience: TimeAmount = APITransport.connectTimeout
+  ) async throws -> PodStream {
     let snapshot = try await source.snapshot()
     do {
-      return try await connect(target, subprotocol, snapshot)
+      return try await connect(target, subprotocol, snapshot, patience)
     } catch let failure as APIFailure where failure.code == 401 {
       await source.refused()
       let next = try await source.snapshot()
       guard next.token != snapshot.token else { throw failure }
-      return try await connect(target, subprotocol, next)
+      return try await connect(target, subprotocol, next, patience)
     }
   }
 
@@ -42,7 +46,8 @@ package struct PodConnector: Sendable {
   }
 
   private func connect(
-    _ target: String, _ subprotocol: String, _ snapshot: CredentialSource.Snapshot
+    _ target: String, _ subprotocol: String, _ snapshot: CredentialSource.Snapshot,
+    _ patience: TimeAmount
   ) async throws -> PodStream {
     let server = try ServerAddress(access)
     let tls = try APITransport.tls(snapshot)
@@ -59,7 +64,7 @@ package struct PodConnector: Sendable {
       let outcome: EventLoopFuture<Outcome> = try await ClientBootstrap(
         group: MultiThreadedEventLoopGroup.singleton
       )
-      .connectTimeout(APITransport.connectTimeout)
+      .connectTimeout(patience)
       .channelOption(.allowRemoteHalfClosure, value: true)
       .connect(
         host: access.proxy?.endpoint.host ?? server.host,

@@ -2,6 +2,8 @@ import API
 import Base
 import Foundation
 import Kubernetes
+import NIOCore
+import NIOPosix
 import Synchronization
 import Testing
 
@@ -65,6 +67,28 @@ import Testing
       await #expect(throws: TransportFailure.self) {
         try await PodConnector(access).run(["true"], in: pod, container: "peer")
       }
+    }
+  }
+
+  /// A listener with a full queue ignores SYNs (listen(2)). Only a client that still waits learns that it has closed.
+  @Test func aCommandWaitsForABusyServer() async throws {
+    let group = MultiThreadedEventLoopGroup.singleton
+    let busy = try await ServerBootstrap(group: group).serverChannelOption(.backlog, value: 0)
+      .serverChannelOption(.autoRead, value: false).bind(host: "127.0.0.1", port: 0).get()
+    let port = try #require(busy.localAddress?.port)
+    let queued = try await ClientBootstrap(group: group).connect(host: "127.0.0.1", port: port)
+      .get()
+    defer { queued.close(promise: nil) }
+    try await FakePods().with { access in
+      var access = access
+      access.server = "https://127.0.0.1:\(port)"
+      busy.eventLoop.scheduleTask(in: APITransport.connectTimeout + .seconds(1)) {
+        busy.close(promise: nil)
+      }
+      let failure = await #expect(throws: TransportFailure.self) {
+        try await PodConnector(access).run(["true"], in: pod, container: "peer")
+      }
+      #expect(String(describing: failure).contains("refused"))
     }
   }
 
