@@ -22,6 +22,8 @@ RECORDS = "Sources/slices/Controller/ClusterRecords.swift"
 REACHABILITY = "Sources/slices/Controller/ReachabilityTracker.swift"
 SILENCE = "Sources/slices/Controller/SilenceTracker.swift"
 OPERATOR = "Sources/kubernetes/Operator/Operator.swift"
+BORROWED = "Sources/kubernetes/Operator/Services/BorrowedEndpoints.swift"
+CLAIMS = "Sources/kubernetes/Operator/Services/NameClaims.swift"
 SHARES = "Sources/slices/Slices/Spread/SpreadShares.swift"
 KEEPER = "Sources/slices/Controller/Spread/ReplicaKeeper.swift"
 FAULTS = "Simulations/Simulator/Faults.swift"
@@ -427,5 +429,40 @@ MUTANTS = [
         "spread: spare replicas stay four times as long", KEEPER,
         "    let asked = max(asked, workload.leastCount)",
         "    let patience = MUTANT ? patience * 4 : patience\n    let asked = max(asked, workload.leastCount)",
+    ),
+    (
+        "twins: borrowed endpoints replace a terminating Pod", BORROWED,
+        "let givesWay = ready.isEmpty &&",
+        "let givesWay = MUTANT ? ready.isEmpty : ready.isEmpty &&",
+    ),
+    (
+        "twins: a load balancer has a reserve", BORROWED,
+        "return sharesLoad || !input.own.isReachedFromOutside",
+        "return MUTANT || sharesLoad || !input.own.isReachedFromOutside",
+    ),
+    (
+        "twins: nodes have no local Pods for outside clients", BORROWED,
+        "local: sharesLoad ? near : []",
+        "local: sharesLoad && !MUTANT ? near : []",
+    ),
+    (
+        "twins: a stand-in takes the name of a deleted Service", CLAIMS,
+        "if let start = memory?.deletedAt {",
+        "if !MUTANT, let start = memory?.deletedAt {",
+    ),
+    (
+        "twins: imports use up a quota", "Sources/kubernetes/Operator/Services/ServiceQuotas.swift",
+        "guard let limit = limits[namespace] else",
+        "guard !MUTANT, let limit = limits[namespace] else",
+    ),
+    (
+        "twins: a scale-down spills over", "Sources/slices/Controller/CapacityTracker.swift",
+        "if let replicas, replicas > 0 {",
+        "if !MUTANT, let replicas, replicas > 0 {",
+    ),
+    (
+        "twins: a Pod counts for local clients only once it is published", "Sources/slices/Controller/OwnCapacity.swift",
+        "guard export.cluster == cluster,",
+        "guard !MUTANT, export.cluster == cluster,",
     ),
 ]
