@@ -218,6 +218,7 @@ def test_an_admin_takes_a_slice_over_and_doctor_names_the_way_back(fleet, grante
     fleet.declare(name, 26)
     eventually(lambda: fleet.b.api(f"/v1/registers?prefix=cluster/a/declares/{name}")["registers"], 90, "b knows of it")
     path.write_text(fleet.b.cli("get", "slice", name, "-o", "yaml"))
+    assert "still goes with" in fleet.b.cli("apply", "-f", path, "--key", tmp_path / "missing.key")
     assert ["no change" in fleet.b.cli("apply", "-f", path, "--wait") for _ in range(2)] == [False, True]
     fleet.wait_for_fate(name, "Keep")
     fleet.wait(name)
@@ -239,6 +240,7 @@ def test_a_peer_that_is_cut_off_deletes_only_what_no_one_declared_meanwhile(flee
     fleet.kubectl("delete", "slice", shared, alone)
     other.apply(shared, 33)
     assert "answer: b" in fleet.event(shared, "DeletionWaits")
+    eventually(lambda: "DeletionWaits" in fleet.findings(), 90, "the finding", 1)
     fleet.lab.heal()
     fleet.wait_until_gone(alone)
     assert "b has a Slice object" in fleet.event(shared, "SliceKept") and shared in fleet.slices()

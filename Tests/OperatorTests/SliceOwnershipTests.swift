@@ -115,6 +115,16 @@ import Testing
     #expect(exists == isChanged)
   }
 
+  @Test mutating func anAdminStopsADeletionThatWaits() throws {
+    world.isCut = true
+    prune("a")
+    #expect(world.decide().warnings.map(\.reason) == ["DeletionWaits"])
+    _ = try world.applyUnchanged()
+    world.isCut = false
+    world.settle(seconds: 30)
+    #expect(exists && world.state.paths(prefix: "cluster/a/declares/").isEmpty)
+  }
+
   @Test mutating func anOlderSignerMayHaveAnObject() {
     world.run(AbilitySet(rawValue: 255), in: "b")
     for (pattern, expected) in [("red", "Delete"), ("blue", "Keep")] {

@@ -48,9 +48,12 @@ public struct ChangeRequest: Hashable, Sendable {
 extension AdminSession {
   /// Plans, shows, asks, signs, sends and follows one change.
   ///
-  /// - Parameter plan: pure; called again before anything is signed, on the newest state.
+  /// - Parameters:
+  ///   - declares: whether the admin takes an unchanged slice over from the Slice objects that own it.
+  ///   - plan: pure; called again before anything is signed, on the newest state.
   public func change(
-    _ request: ChangeRequest, plan: (RegisterSnapshot) throws(AdminError) -> ChangePlan
+    _ request: ChangeRequest, declares: Bool = false,
+    plan: (RegisterSnapshot) throws(AdminError) -> ChangePlan
   ) async throws {
     try await withPeer { client in
       if request.destination == .peer {
@@ -58,6 +61,7 @@ extension AdminSession {
       }
       var state = try await signingState(client)
       var shown = try plan(state.snapshot)
+      if declares { declare(&shown, state, request) }
       if request.ifUnchanged { try shown.check(unchanged: request.bases) }
       shown = await client.assess(shown, on: state.snapshot)
       if !request.format.isStructured { show(shown, request) }
@@ -80,6 +84,7 @@ extension AdminSession {
         }
       }
       var current = try plan(state.snapshot)
+      if declares { declare(&current, state, request) }
       current.trafficLoss = shown.trafficLoss
       let choice = try state.choice(
         for: key.publicKey, needs: current.needs, under: request.under, now: now)
@@ -97,6 +102,26 @@ extension AdminSession {
       await sealUsedTokens(state, client)
       try done.checkArrival()
       if request.ifUnchanged { try await checkNoRival(of: current, client) }
+    }
+  }
+
+  /// A slice without changes needs neither a key nor a right, so their lack is only a note.
+  private func declare(_ plan: inout ChangePlan, _ state: SigningState, _ request: ChangeRequest) {
+    var declared = plan.slices
+    SlicePlan.declare(&declared, in: state.snapshot.table)
+    guard declared != plan.slices else { return }
+    let key = try? signingKey().publicKey
+    for (index, slice) in declared.enumerated() where slice != plan.slices[index] {
+      let needs = plan.needs + [.hold(.slice(slice.slice))]
+      if let key,
+        let choice = try? state.choice(for: key, needs: needs, under: request.under, now: now),
+        choice.threshold <= 1 || request.destination != .peer
+      {
+        plan.slices[index] = slice
+      } else {
+        plan.slices[index].notes.append(
+          "the slice still goes with its Slice object, because this command cannot sign it")
+      }
     }
   }
 

@@ -47,13 +47,6 @@ public struct ChangePlan: Hashable, Sendable {
     }
   }
 
-  /// Returns the plan of `starling apply`, which also declares the slices that it leaves as they are.
-  public func declaring(in snapshot: RegisterSnapshot) -> ChangePlan {
-    var out = self
-    SlicePlan.declare(&out.slices, in: snapshot.table)
-    return out
-  }
-
   public var isEmpty: Bool { slices.allSatisfy(\.isEmpty) }
   public var writes: [RegisterWrite] { slices.flatMap(\.writes) }
   public var changes: [PlanChange] { slices.flatMap(\.changes) }

@@ -16,7 +16,8 @@ struct SliceOwnership {
   }
 
   func isDeclared(by cluster: String) -> Bool {
-    table.value(SliceDeclaration.prefix(of: cluster) + slice) != nil
+    table.value(SliceDeclaration.prefix(of: cluster) + slice).map { SliceDeclaration($0).isGone }
+      == false
   }
 
   /// The time of this cluster's newest write that is still in force.

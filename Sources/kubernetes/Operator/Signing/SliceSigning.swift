@@ -20,6 +20,7 @@ public struct SliceSigning: Sendable {
   /// How long an object has to be gone before its slice is deleted. `kubectl replace --force` creates it again at once.
   public static let deletionDelay: Duration = .seconds(5)
   public static let retryDelay: Duration = .seconds(10)
+  private static let waitReason = "DeletionWaits"
 
   public struct Facts: Sendable {
     public var objects: [SliceObject]
@@ -67,6 +68,11 @@ public struct SliceSigning: Sendable {
     /// The statements for Events.
     public var statements: Set<EventRecorder.Statement> = []
     public var recheckAfter: Duration?
+
+    /// The statements that last, and that no object's status shows.
+    public var warnings: [EventRecorder.Statement] {
+      statements.filter { $0.reason == SliceSigning.waitReason }.sorted { $0.about < $1.about }
+    }
 
     fileprivate mutating func recheck(after delay: Duration) {
       recheckAfter = min(delay, recheckAfter ?? delay)
@@ -178,12 +184,13 @@ public struct SliceSigning: Sendable {
 
   private func declarations(_ facts: Facts, _ decision: Decision) -> [RegisterWrite] {
     let (published, own) = (facts.state.declared, facts.state.signers.first { $0.name == cluster })
-    var wanted: [String: Value] = [:]
+    var wanted = decision.ledger.owned.mapValues { SliceDeclaration(owned: $0, isGone: true).value }
     for name in facts.objects.map(\.name) where own?.maySign(name) == true {
       // An object that returns with a restored etcd must not declare a slice that is gone.
-      guard published[name] != nil || facts.state.table.value(SlicePath.slice(name).text) != nil
-      else { continue }
-      wanted[name] = SliceDeclaration(owned: decision.ledger.owned[name]).value
+      let mayDeclare =
+        ownership(of: name, facts).isDeclared(by: cluster)
+        || facts.state.table.value(SlicePath.slice(name).text) != nil
+      wanted[name] = mayDeclare ? SliceDeclaration(owned: decision.ledger.owned[name]).value : nil
     }
     return Set(wanted.keys).union(published.keys).sorted().filter { wanted[$0] != published[$0] }
       .map { RegisterWrite(path: SliceDeclaration.prefix(of: cluster) + $0, value: wanted[$0]) }
@@ -373,8 +380,9 @@ public struct SliceSigning: Sendable {
     }
     if !silent.isEmpty {
       say(
-        "DeletionWaits",
-        " until these clusters answer: \(silent.prefix(10).joined(separator: ", "))")
+        Self.waitReason,
+        " until these clusters answer: \(silent.prefix(10).joined(separator: ", ")). "
+          + "To keep it, run `starling get slice \(name) -o yaml | starling apply -f -`")
     } else if isDue, facts.isSynced {
       _ = propose(
         plan.writes, to: name, for: nil, "deleted", under: grant, facts, now: now, &decision)

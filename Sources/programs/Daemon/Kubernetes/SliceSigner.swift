@@ -20,6 +20,7 @@ actor SliceSigner {
 
   private nonisolated let changes: ClustersetChanges
   private nonisolated let latest = Mutex<[String: SliceOutcome]>([:])
+  private nonisolated let lasting = Mutex<[EventRecorder.Statement]>([])
   private let connection: ClusterConnection
   private let engine: PeerEngine
   private let vault: SignerVault
@@ -50,6 +51,7 @@ actor SliceSigner {
   }
 
   nonisolated var outcomes: [String: SliceOutcome] { latest.withLock { $0 } }
+  nonisolated var warnings: [EventRecorder.Statement] { lasting.withLock { $0 } }
 
   /// Call it when Slice objects or the leadership have changed.
   nonisolated func wake() { changes.wake() }
@@ -65,6 +67,7 @@ actor SliceSigner {
     guard await connection.lease.mayWrite, let objects = await connection.watch.objects else {
       (core, nextRead, known) = (SliceSigning(cluster: engine.identity.cluster), .zero, [])
       show([:])
+      lasting.withLock { $0 = [] }
       follow([])
       return .seconds(5)
     }
@@ -145,6 +148,7 @@ actor SliceSigner {
       return .zero
     }
     show(decision.outcomes)
+    lasting.withLock { $0 = decision.warnings }
     follow(decision.followed)
     return decision.recheckAfter
   }

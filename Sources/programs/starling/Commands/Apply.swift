@@ -56,9 +56,9 @@ struct Apply: AsyncParsableCommand {
           """)
       }
     }
-    try await session.change(change.request(bases: bases)) {
+    try await session.change(change.request(bases: bases), declares: true) {
       snapshot throws(AdminError) in
-      try ChangePlan(applying: files, to: snapshot).declaring(in: snapshot)
+      try ChangePlan(applying: files, to: snapshot)
     }
   }
 }

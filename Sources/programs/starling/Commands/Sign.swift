@@ -32,7 +32,7 @@ struct Sign: AsyncParsableCommand {
     let files = try manifests.read()
     let request = ChangeRequest(
       destination: .file(out), message: message, under: under.under?.digest, isConfirmed: true)
-    try await common.session().change(request) { snapshot throws(AdminError) in
+    try await common.session().change(request, declares: true) { snapshot throws(AdminError) in
       try ChangePlan(applying: files, to: snapshot)
     }
   }
