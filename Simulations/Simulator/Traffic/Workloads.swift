@@ -35,6 +35,8 @@ final class Workloads {
 
   /// The Pods, oldest first.
   private(set) var pods: [Pod] = []
+  /// The most Pods of each service that were ready at once.
+  private(set) var mostReady: [TrafficPlan.Service: Int] = [:]
   /// Called after a Pod or the export of a service has changed.
   var onChange: (TrafficPlan.Service) -> Void = { _ in }
   let transport: TransportProtocol
@@ -103,6 +105,8 @@ final class Workloads {
   }
 
   private func changed(_ service: TrafficPlan.Service) {
+    mostReady[service] = max(
+      mostReady[service] ?? 0, pods.count { $0.service == service && $0.isReady })
     onChange(service)
     site.after(site.delay(upTo: .milliseconds(40))) { [self] in reconcile(service) }
   }

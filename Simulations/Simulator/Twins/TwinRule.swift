@@ -64,7 +64,8 @@ final class TwinRule {
     else { return }
     for node in cluster.nodes.indices {
       let routes = routes(to: service.rawValue, .member, node)
-      guard let reason = routes.isEmpty ? "it has no endpoint" : routes.compactMap(failure).first
+      let owed = routes.filter { $0.address.isSliceAddress || !verdicts.isFailingOver }
+      guard let reason = routes.isEmpty ? "it has no endpoint" : owed.compactMap(failure).first
       else { continue }
       rehearsal.invariants.violate(
         "18: a request of \(site.name) for the ordinary name of \(service) fails on node-\(node): \(reason)"

@@ -32,7 +32,6 @@ struct TwinVerdicts {
   private var (lastArrival, lastDeparture) = (Instant.zero, Instant.zero)
   /// When each node last had a list of local Pods, or needed none because kube-proxy used no borrowed endpoint.
   private var lastInStep: [Int: Instant] = [:]
-  private var mostReady = 0
   /// The time until which the policy may choose other clusters.
   private var mayLeaveUntil = Instant.zero
 
@@ -76,11 +75,16 @@ struct TwinVerdicts {
     if settings.policy == .all || settings.firstWeight != nil || twins.kind == .headless {
       mayLeaveUntil = max(mayLeaveUntil, now)
     }
-    mostReady = max(mostReady, ready)
+    var mostReady = cluster.workloads.mostReady[twins.service] ?? 0
+    // `docs/traffic.md`: a single deleted Pod never counts.
+    if pods.count(where: \.isLive) == mostReady - 1 { mostReady -= 1 }
     let replicas = cluster.workloads[twins.service].replicas
     let usual = twins.followsReplicas && replicas > 0 ? min(mostReady, replicas) : mostReady
     if ready == 0 || ready * 100 < usual * 70 { mayLeaveUntil = now + Self.hysteresis }
   }
+
+  /// True while nodes may still use the cluster's terminating Pods, as they do for the twin.
+  var isFailingOver: Bool { now < lastDeparture + Self.nodeLag }
 
   /// Judges a connection that another cluster answers.
   func onLeaving(by route: TwinRule.Route) -> Verdict {
