@@ -34,7 +34,7 @@ public enum HostRules {
   private static let link = NodePacketRules.hostLink
 
   /// Drops the first packet of a caller outside of a slice, if kube-proxy has given it a borrowed endpoint. The agent's
-  /// namespace would drop it too, but by then the node remembers the choice. Now the repeated packet gets a new one.
+  /// namespace would drop it too, but after the node has stored the choice. This way the repeated packet gets a new one.
   private static func callers(_ slices: [NodeDocument.Slice], _ own: Set<IPAddress>) -> [NFTable
     .Chain]
   {
