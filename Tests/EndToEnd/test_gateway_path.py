@@ -6,7 +6,8 @@ import subprocess
 
 import pytest
 
-from lab import clusters, installed
+import test_borrowed_endpoints as borrowed
+from lab import clusters, installed, shared_install
 from lab.clusters import eventually
 from lab.installed import HOME, NAMESPACE
 from lab.ordinary_changes import Application, apply_slice, deployed, read_slice, remove_export, roll_out
@@ -88,6 +89,17 @@ def test_a_headless_import_has_no_remote_address(pair):
     explained = subprocess.run([clusters.binaries() / "starling", "explain", "--context", pair[0], remote.host],
                                capture_output=True, text=True)
     assert explained.returncode == 1 and "this cluster has no node agents" in explained.stdout
+
+
+def test_failover_finds_a_port_by_its_name_and_serves_the_nodes_network(pair, request):
+    with shared_install.namespace(pair) as namespace:
+        borrowed.test_failover_finds_a_port_by_its_name_and_serves_the_nodes_network(pair, namespace, request)
+
+
+@pytest.mark.parametrize("step", [1, -1], ids=["import", "export"])
+def test_a_connection_to_a_withdrawn_pod_does_not_hang(pair, request, step):
+    with shared_install.namespace(pair) as namespace:
+        borrowed.test_a_connection_to_a_withdrawn_pod_does_not_hang(pair[::step], namespace, request)
 
 
 def test_rollouts_lose_no_request(pair):
