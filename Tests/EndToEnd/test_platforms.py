@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from lab import clusters, footprint, installed
+from lab import clusters, footprint, installed, isolation
 from lab.clusters import eventually
 from lab.installed import HOME, NAMESPACE
 from lab.kube import network
@@ -15,6 +15,7 @@ from lab.kube.client import Client
 from lab.kube.manifests import custom_type, manifest
 from lab.kube.platforms import EKS, GKE, K3S, OPENSHIFT, PROFILES, RKE2, TALOS
 from lab.kube.traits import Balancer, Refusal, Traits
+from lab.shared_install import output
 from lab.traces import AGENT_FOLDERS, OF_KUBERNETES
 from lab.workloads import CLIENTS, PEERS, SERVERS, Workloads
 
@@ -83,6 +84,15 @@ def assert_requests_arrive(lab):
             assert answer[-1] in [pod.name for pod in Workloads(far).pods(SERVERS)]
 
 
+def assert_isolation_lets_requests_pass(lab):
+    isolated = json.loads(output("get", "slice", "default", "-o", "json"))
+    isolated["spec"]["isolation"] = {"enabled": True, "ports": [8080]}
+    output("apply", "-f", "-", "--yes", text=json.dumps(isolated))
+    for name in lab.clusters:
+        isolation.wait_until_enclosed(name, NAMESPACE, "ds/client")
+    assert_requests_arrive(lab)
+
+
 def choices(cluster):
     """What the install chose, as docs/platforms.md has it."""
     options = get(cluster, "-n", HOME, "configmap/starling-peer")["data"]
@@ -132,6 +142,7 @@ def test_install_request_doctor_uninstall(start_lab, described):
     installed.deploy(list(lab.clusters))
     assert_requests_arrive(lab)
     installed.assert_doctor_stays_clean(described[-1].name)
+    assert_isolation_lets_requests_pass(lab)
 
     for name in (one.name for one in described if one is not PLAIN):
         lab.clusters[name].kubectl("-n", NAMESPACE, "delete", "serviceexports", "--all")

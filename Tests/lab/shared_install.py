@@ -2,7 +2,8 @@
 
 They differ in all that the installer detects: CNI, DNS layout, storage and load balancer.
 One has a CNI list of version 0.3.0, as on AKS, and the other a read-only /opt/cni/bin.
-The first has two nodes with local volumes, and so two peers. The second has one node and one peer."""
+The first has two nodes with local volumes, and so two peers. The second has one node and one peer.
+The first denies all traffic in Starling's namespaces by default."""
 
 import contextlib
 import functools
@@ -14,6 +15,7 @@ from collections.abc import Iterator, Sequence
 from . import installed
 from .clusters import binaries, eventually
 from .installed import HOME, NAMESPACE, kubectl
+from .isolation import deny_by_default
 from .kube.manifests import manifest
 from .kube.traits import IMPORTING_DNS, JSON, Cni, Storage, Traits, bridge, ptp
 
@@ -37,7 +39,8 @@ def _optional_type(group: str, kind: str, plural: str, scope: str) -> JSON:
 CLUSTERS = [
     Traits("eu", nodes=2, marks_nodes_early=True, cni=Cni(functools.partial(bridge, version="0.3.0")), objects=[
         _optional_type("about.k8s.io", "ClusterProperty", "clusterproperties", "Cluster"),
-        _optional_type("multicluster.x-k8s.io", "ClusterProfile", "clusterprofiles", "Namespaced")]),
+        _optional_type("multicluster.x-k8s.io", "ClusterProfile", "clusterprofiles", "Namespaced")],
+        controllers=[deny_by_default]),
     Traits("us", cni=Cni(ptp, is_read_only=True), dns=IMPORTING_DNS,
            storage=Storage(is_shared=True, reclaim="Retain"), balancer=None)]
 
