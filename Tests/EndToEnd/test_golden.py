@@ -36,6 +36,9 @@ FROM_MAP = r"map from-blue {\n  type ipv4_addr : ipv4_addr\n  elements = { %s }\
 ENDPOINT = r"(- address: .*\n)((?: +(?:pod|ports|- \{port).*\n)+ +service: \w+/(\w+)\n)( +target: 10\.244\.%s\n)"
 REVERSE = "the cluster's DNS forwards the reverse zones of its slices"
 COPIES = "the standby name server has to know which cluster's copy answers at the Service's port"
+EVICTION = "a gateway must not keep its node from scaling down"
+ISOLATED = "isolation admits the ordinary name of an import, for CNIs that match before translation"
+CLUSTER_IP, DERIVED_IPS = "    - ipBlock: {cidr: <ClusterIP of %s>/32}\n", r"(?:.*<ClusterIP of starling-.*\n)+"
 UNTRANSLATED = "starling.dev/untranslated-clusters"
 HOSTNAME = r"\1      hostname: \3-%d\n\2      source: true\n\4"
 
@@ -71,6 +74,15 @@ INTENDED: list[Difference] = [
     Difference("kubernetes/*/a: ServiceImport shop/web", "<digest>}", f"<digest>, {UNTRANSLATED}: a}}", COPIES),
     Difference("kubernetes/*/b: ServiceImport */[aw]??", "<digest>}", f"<digest>, {UNTRANSLATED}: b}}", COPIES),
     Difference("kubernetes/*/b: ServiceImport shop/cache", "<digest>}", f"<digest>,\n    {UNTRANSLATED}: b}}", COPIES),
+    Difference("standalone/*", r"(?m)^( +)traffic:\n", r"\g<0>\1  followReplicas: false\n", "a new field of slices"),
+    Difference("kubernetes/*/*: Deployment */starling-gateway-*", "  template:\n    metadata:\n",
+               r"\g<0>      annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: 'run,tun'}\n",
+               EVICTION),
+    *(Difference("kubernetes/*/*: Deployment */starling-gateway-*", old, new, EVICTION) for old, new in [
+        ("e422c963c533b73f", "9691fead28117a27"), ("4342c384d96037b8", "d76a7accc713406f"),
+        ("87f2168f20392d71", "ca5223767fdbd3eb")]),
+    Difference("kubernetes/*/*: NetworkPolicy shop/*", DERIVED_IPS, r"\g<0>" + CLUSTER_IP % "web", ISOLATED),
+    Difference("kubernetes/1-*/b: NetworkPolicy shop/*", DERIVED_IPS, CLUSTER_IP % "cache" + r"\g<0>", ISOLATED),
 ]
 
 # The file of each stage, and the scenario's method that leads to it.
