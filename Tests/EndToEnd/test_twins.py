@@ -137,13 +137,13 @@ def test_a_cluster_ip_loses_its_last_pod_and_gets_a_new_one(twins):
     with twins.calls(["member", "host"], ["new", "kept"]) as calls:
         with added(twins.here, none):
             twins.here.kubectl("wait", "quota/none", "--for=jsonpath={.status.hard.pods}=0")
-            twins.here.kubectl("delete", "pod", pod["metadata"]["name"], "--grace-period=600", "--wait=false")
+            twins.here.kubectl("delete", "pod", pod["metadata"]["name"], "--grace-period=45", "--wait=false")
             twins.here.scale(0)
         twins.wait_for_borrowed("serving", False)
         calls.wait_for_answers(SERVICE, "there", modes=["new"])
         with twins.calls(["outsider"]) as outside:
             outside.wait_for_answers(SERVICE, "here")
-        twins.here.kubectl("delete", "pod", pod["metadata"]["name"], "--now")
+        twins.here.settle(0)
         twins.here.scale(1)
         calls.wait_for_answers(SERVICE, "here", modes=["new"])
 
