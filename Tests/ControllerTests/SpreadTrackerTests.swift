@@ -146,6 +146,17 @@ private struct SpreadWorld {
     #expect(spread.run(for: 1) == 1)
   }
 
+  @Test(arguments: [(2, 2), (3, 5)])
+  func aRolloutFollowsRoomThatGoesButNotARoundingLoss(fitting: Int, count: Int) throws {
+    var spread = try SpreadWorld { $0.order = [.cluster("a"), .rest] }
+    (spread.own.fitting, spread.own.ready) = (5, 5)
+    spread.run(for: 95)
+    spread.own.rollout = .init(oldPods: 2, maxUnavailable: 1)
+    #expect(spread.run(for: 1) == 5)
+    (spread.own.fitting, spread.own.ready) = (fitting, fitting)
+    #expect(spread.run(for: 95) == count)
+  }
+
   @Test func minReadySecondsAreNoFailure() throws {
     var spread = try SpreadWorld()
     (spread.own.ready, spread.own.readyDelay) = (0, .seconds(30))

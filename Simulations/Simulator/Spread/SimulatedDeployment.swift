@@ -33,6 +33,8 @@ final class SimulatedDeployment {
   private(set) var rollout: SimulatedRollout
   private(set) var autoscaler = Autoscaler.absent
   private(set) var isComplete = false
+  /// True if more Pods had a place during the present rollout than there is room for now.
+  private(set) var hasLostRoom = false
   /// When the status last changed.
   private(set) var changedAt = Instant.zero
 
@@ -156,6 +158,7 @@ final class SimulatedDeployment {
       replicas: replicas,
       ready: pods.filter(isReady).reduce(into: [:]) { $0[$1.version, default: 0] += 1 })
     if rollout.sizes != sizes { controller.request() }
+    hasLostRoom = !isComplete && (hasLostRoom || pods.count { $0.readyAt != nil } > room)
     let refusal = resize()
     if isReplacing, ready < readyBefore { onReplace() }
     startPods()

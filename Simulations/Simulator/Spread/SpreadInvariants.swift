@@ -109,6 +109,13 @@ final class SpreadInvariants {
   private func canRoll(_ deployment: SimulatedDeployment, hasSpare: Bool) -> Bool {
     guard deployment.cap != nil, !deployment.isBroken, deployment.room >= max(1, deployment.ready)
     else { return false }
+    // A small loss of room stops a rollout as it does without a spread ("Limits" in docs/spread.md).
+    let (missing, strategy) = (deployment.replicas - deployment.room, deployment.wanted.strategy)
+    if deployment.hasLostRoom,
+      (1...strategy.unavailable(of: deployment.replicas) + 1).contains(missing)
+    {
+      return false
+    }
     return deployment.room > deployment.ready
       || deployment.wanted.strategy.unavailable(of: deployment.room) > 0
       || (hasSpare && deployment.room > max(1, rehearsal.entry.perCluster.lowerBound))

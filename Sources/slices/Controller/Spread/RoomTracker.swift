@@ -80,6 +80,10 @@ struct RoomTracker: Sendable {
     let isNew = exchange(&revision, with: rollout.revision) != rollout.revision
     let known = isNew ? published?.ceiling : isStalled && !rollout.hasUnreadyPods ? room : nil
     if rolloutLimit == nil, let known, known > 0 { rolloutLimit = known }
+    // Room can go during a rollout. The rounding of a lower count can end one old Pod too, which must not lower it again.
+    if !isNew, let known, known > 0, known + 1 < workload.replicas - rollout.maxUnavailable {
+      rolloutLimit = known
+    }
     isSurgeFailing =
       surgeLimit != nil && rollout.hasUnreadyPods
       && waits.hasPassed(stalledAt + workload.readyDelay)
