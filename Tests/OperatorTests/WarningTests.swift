@@ -32,13 +32,28 @@ import Testing
     #expect(try reasons(span: "false") == [])
   }
 
+  @Test func whatAFloodHeldBackIsRecordedIfItStillHolds() {
+    var events = PendingEvents(instance: "this")
+    let object = KubernetesObject(.services, ObjectKey(namespace: "shop", name: "web"))
+    events.update(
+      "flood", Set((0..<500).map { .init(object, .services, reason: "R\($0)", note: "") }))
+    events.update("last", [.init(object, .services, reason: "Late", note: "")])
+    #expect(events.requests(now: time(minutes: 0)).count == 2 * EventRecorder.budget.burst)
+    #expect(events.lasting.delay(now: .zero) != nil)
+    events.update("flood", [])
+    let late = events.requests(now: time(minutes: 1)).map {
+      try? JSON(parsing: $0.body ?? [])["reason"]
+    }
+    #expect(late == ["Late"] && events.lasting.delay(now: .zero) == nil)
+  }
+
   @Test func theEventOfAStandInReturnsBeforeItExpires() {
     var events = PendingEvents(instance: "this")
     for number in 0..<70 {
       let object = KubernetesObject(.services, ObjectKey(namespace: "shop", name: "s\(number)"))
       events.update(object.name, [.init(object, .services, reason: "StandIn", note: "")])
     }
-    #expect(events.requests(now: time(minutes: 0)).count == 60)
+    #expect(events.requests(now: time(minutes: 0)).count == 70)
     #expect(events.lasting.delay(now: .zero) == .seconds(45 * 60))
     events.update("s0", [])
     let counts = [44, 45, 46, 47, 90].map { events.requests(now: time(minutes: $0)).count }

@@ -79,7 +79,7 @@ public struct Operator: Sendable {
     events.warnings.values.joined().filter {
       ($0.uid.isEmpty || objects?[$0.about]?.uid == $0.uid)
         && !isTerminating(namespace: $0.about.key.namespace)
-    }.sorted { ($0.about, $0.reason, $0.note) < ($1.about, $1.reason, $1.note) }
+    }.sorted()
   }
 
   private func isTerminating(namespace: String) -> Bool {

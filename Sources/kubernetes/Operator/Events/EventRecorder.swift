@@ -7,7 +7,7 @@ internal import Slices
 /// The input is the set of statements that hold now, and a statement is reported when it begins to hold. An Event's
 /// name follows from its content, so replicas and restarts do not report it twice.
 public struct EventRecorder: Sendable {
-  public struct Statement: Hashable, Sendable {
+  public struct Statement: Hashable, Comparable, Sendable {
     public var about: ObjectID
     public var uid: String
     public var isWarning: Bool
@@ -26,6 +26,10 @@ public struct EventRecorder: Sendable {
       self.reason = String(reason.prefix(128))
       self.note = note.printable(limit: 1024)
     }
+
+    public static func < (a: Self, b: Self) -> Bool {
+      (a.about, a.reason, a.note) < (b.about, b.reason, b.note)
+    }
   }
 
   /// The limit on the number of remembered groups.
@@ -37,6 +41,9 @@ public struct EventRecorder: Sendable {
   /// The number of statements that were dropped because the budget was used up.
   public private(set) var suppressed: UInt64 = 0
 
+  /// Those of the last `record` of a group.
+  private(set) var lastSuppressed: Set<Statement> = []
+
   public init() {}
 
   /// Replaces the statements of a group.
@@ -45,12 +52,12 @@ public struct EventRecorder: Sendable {
   public mutating func record(
     _ statements: Set<Statement>, of group: String, instance: String, now: Now
   ) -> [APIRequest] {
-    let new = statements.subtracting(holding[group] ?? []).sorted {
-      ($0.about, $0.reason, $0.note) < ($1.about, $1.reason, $1.note)
-    }
+    let new = statements.subtracting(holding[group] ?? []).sorted()
     if holding.count >= Self.limit { holding = [:] }
     holding[group] = statements.isEmpty ? nil : statements
-    return new.compactMap { request(for: $0, instance, now) }
+    let requests = new.compactMap { request(for: $0, instance, now) }
+    lastSuppressed = Set(new.dropFirst(requests.count))
+    return requests
   }
 
   /// Records an event that happened once, and returns the request to send, if any.

@@ -23,9 +23,12 @@ struct PendingEvents: Sendable {
 
   /// Returns the requests for the statements that are new since the last call, or due again.
   mutating func requests(now: Now) -> [APIRequest] {
-    exchange(&pending, with: [:]).sorted { $0.key < $1.key }.flatMap { subject, statements in
-      recorder.record(statements, of: subject, instance: instance, now: now)
-    } + lasting.requests(instance: instance, now: now)
+    var out: [APIRequest] = []
+    for (subject, statements) in exchange(&pending, with: [:]).sorted(by: { $0.key < $1.key }) {
+      out += recorder.record(statements, of: subject, instance: instance, now: now)
+      lasting.postpone(recorder.lastSuppressed, of: subject)
+    }
+    return out + lasting.requests(instance: instance, now: now)
   }
 
   /// Returns the request that records the restoration of an object; none if there are too many Events.
