@@ -28,7 +28,7 @@ import Testing
   mutating func theTeamGetsAllOfItsQuota(resource: String, comesLater: Bool) {
     if comesLater { world.settle() }
     limit("4", as: resource)
-    #expect(names == ["api", "web"])
+    #expect(Set(names).isSuperset(of: ["api", "web"]) && names.count == (comesLater ? 3 : 2))
     for number in 0..<4 {
       #expect(names.count < 4)
       world.export("own-\(number)", in: "a")

@@ -47,6 +47,12 @@ import Testing
     #expect(world.members("pg") == ["postgres-0@b"])
   }
 
+  @Test mutating func aMemberKeepsItsNameBesideTheStandInOfItsOwnService() {
+    world.export("shop-0", in: "b")
+    export(member: "shop-0.shop")
+    #expect(world.hasService("shop-0") && world.members("shop") == ["shop-0@b"])
+  }
+
   @Test mutating func aLaterNamespaceOrServiceTakesItsNames() {
     export(member: "db.billing")
     export(member: "db-0.payments")

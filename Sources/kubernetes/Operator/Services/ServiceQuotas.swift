@@ -5,7 +5,7 @@ internal import Slices
 /// Keeps room for a team's own Services under the ResourceQuotas of its namespace, which count Starling's Services too.
 ///
 /// New stand-ins leave half of the places free that the team's Services leave, at least one and at most `reserve`. Services
-/// that exist may have clients, so they give way only when the quota is full.
+/// that exist may have clients, so one gives way each time that the quota is full.
 struct ServiceQuotas: Sendable {
   static let reserve = 10
   /// Both count all Services (kubernetes.io/docs/concepts/policy/resource-quotas, "Object Count Quota").
@@ -124,7 +124,7 @@ struct ServiceQuotas: Sendable {
       Array(present) + promised.filter { !present.contains($0) && !Self.isAskedFor($0, objects) }
     var kept = uses.count
     if kept >= limit - own {
-      kept = max(room.allowance, min(limit - own - 1, present.count { $0.kind == .name }))
+      kept = max(room.allowance, min(limit - own - 1, present.count))
       func rank(_ use: Use) -> (Use.Kind, Int, ServiceName) {
         (use.kind, present.contains(use) ? 0 : 1, use.service)
       }

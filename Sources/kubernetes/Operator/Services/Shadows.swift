@@ -42,7 +42,11 @@ struct Shadows {
   /// top-level domain if they are named after their Service, as `pg-0.pg` is, or if this cluster has chosen that name too.
   func ofMember(_ hostname: String, ofOwnService: Bool) -> String? {
     let key = ObjectKey(namespace: service.name, name: hostname)
-    if objects[ObjectID(.services, key)] != nil { return "the Service \(key)" }
+    if let other = objects.get(K8s.Service.self, key),
+      !other.isPlaceholder || service.name != service.namespace
+    {
+      return "the Service \(key)"
+    }
     let words = hostname.split(separator: "-")
     guard words.count > 1, words.last?.allSatisfy(\.isNumber) == true else { return ofAlias }
     return ofOwnService || hostname.hasPrefix("\(service.name)-") ? nil : domain
