@@ -60,8 +60,9 @@ def test_an_upgrade_does_not_undo_the_policies_of_an_admin(with_starling):
              for port in (5353, 7480, 7490, 7900, 7901, 7946)]
     home.apply(policy("own", ingress=[{"ports": ports}], egress=[{}]))
     home.kubectl("delete", "networkpolicy/starling")
-    assert installed.starling("upgrade", f"--context={home.context}") == 0
-    assert names(home) == ["default-deny", "own"]
+    for words in (["upgrade"], ["install", "--no-check", "--registry", os.environ["STARLING_TEST_REGISTRY"]]):
+        assert installed.starling(*words, f"--context={home.context}") == 0
+        assert names(home) == ["default-deny", "own"]
 
 
 def test_an_upgrade_brings_the_policy_and_a_narrowed_one_stays_until_the_uninstall(with_starling, capfd):

@@ -187,7 +187,7 @@ public struct Installation: Sendable {
       objects.filter {
         ![.namespaces, .networkPolicies].contains($0.type) && !workloads.contains($0)
       } + [options])
-    try await client.addPolicies(of: objects, isUpgrade: false, progress)
+    try await client.addPolicies(of: objects, hasRun: hadPeers, progress)
     try await client.apply(workloads)
     // The cluster's DNS takes its time to read what was changed.
     let zones = genesis.zones + [NameRules.clustersetZone]

@@ -24,7 +24,7 @@ struct Rollout: Sendable {
 
   /// Throws as soon as a new Pod cannot run or tunnels are lost.
   func upgrade(to revision: Revision, ignoringLoss: Bool) async throws {
-    try await client.addPolicies(of: revision.objects, isUpgrade: true, progress)
+    try await client.addPolicies(of: revision.objects, hasRun: true, progress)
     try await startStandby(or: revision)
     try await apply(revision, LossDetector(before: ignoringLoss ? [] : try await reports()))
   }
