@@ -77,7 +77,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.code }} in cluster {{ $labels.cluster }}."
-          description: "`starling doctor` prints the cure. See docs/doctor.md#{{ $labels.code | toLower }}"
+          description: "`starling doctor` prints the cure. See docs/events.md, or docs/doctor.md#{{ $labels.code | toLower }}"
       - alert: StarlingChangeNotInForce
         expr: starling_change_pending_seconds > 60
         for: 1m

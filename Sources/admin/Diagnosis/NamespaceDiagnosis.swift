@@ -84,7 +84,8 @@ enum RefusalCause: String {
       "Create the Service, or run the restore or the controller that creates it again. "
         + "If this cluster only calls the service, delete the ServiceExport."
     case .nameTaken:
-      "Starling's Service leaves within seconds. Then create yours, or run the restore again. "
+      "Starling's Service leaves within seconds. If it stays, give the namespace the label that its Event names. "
+        + "Then create yours, or run the restore again. "
         + "If this cluster only calls the service, delete the ServiceExport."
     case .noSlice:
       "Apply the slice that the namespace is meant for, and let it list the namespace for this cluster."
