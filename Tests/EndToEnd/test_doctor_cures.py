@@ -10,8 +10,6 @@ import pytest
 from lab import clusters, twins
 from lab.kube.manifests import manifest
 
-pytestmark = pytest.mark.clusters()
-
 SERVICE = manifest("v1", "Service", {"name": "web"}, spec={"ports": [{"port": 80}]})
 EXPORT = manifest("multicluster.x-k8s.io/v1beta1", "ServiceExport", {"name": "web"})
 

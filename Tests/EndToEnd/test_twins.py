@@ -7,6 +7,8 @@ import time
 
 import pytest
 
+from lab.clusters import eventually
+from lab.isolation import wait_until_enclosed
 from lab.kube.manifests import manifest
 from lab.twin_calls import SERVICE, TWIN, WorseOff
 from lab.twins import deployed, exports, server, services
@@ -98,6 +100,8 @@ def test_a_policy_a_full_quota_and_an_export_that_ends(twins):
         "egress": [{"to": [{"podSelector": {}}]}]})
     quota = manifest("v1", "ResourceQuota", {"name": "full"}, spec={"hard": {"services": "4"}})
     with twins.calls() as calls, added(twins.here, policy, quota):
+        wait_until_enclosed(twins.here.context, twins.here.namespace, "member")
+        eventually(lambda: len(twins.here.items("services")) == 4, 60, "Starling's Services give way", 0.5)
         for site in (twins.there, twins.here):
             calls.wait_for_answers()
             site.kubectl("delete", objects=exports())

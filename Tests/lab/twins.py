@@ -118,7 +118,15 @@ class Twins:
         eventually(lambda: [len(one.get("status", {}).get("clusters", [])) for one in self.here.items("serviceimports")]
                    == [2, 2], WAIT_SECONDS, "the imports of both exports", 0.5)
         self.wait_for_borrowed("ready", False)
+        eventually(self._is_local, WAIT_SECONDS, "no node diverts the Services", 0.5)
         self.wait_until_served()
+
+    def _is_local(self) -> bool:
+        networks = self.here.items("nodenetworks")
+        is_applied = all(one["status"].get("observedGeneration") == one["metadata"]["generation"] for one in networks)
+        return is_applied and all(
+            not diversion["service"].startswith(f"{self.here.namespace}/") for one in networks
+            for part in one["spec"].get("slices", []) for diversion in part.get("diversions", []))
 
     def wait_for_borrowed(self, condition: str, exists: bool = True) -> None:
         """Waits until a borrowed endpoint has this condition, or until none has."""
