@@ -15,6 +15,8 @@ final class SpreadInvariants {
   /// Longer than any wait of a spread and a Pod's start together.
   private static let quietTime: Duration = .seconds(45)
   private static let settlingLimit: Duration = .seconds(195)
+  /// How long rollouts can excuse changes of the counts.
+  private static let rolloutLimit: Duration = .seconds(900)
 
   init(_ rehearsal: SpreadRehearsal) { self.rehearsal = rehearsal }
 
@@ -73,10 +75,11 @@ final class SpreadInvariants {
   /// Runs until no count has changed for a while, and compares the result with the room that there is.
   func checkSettling(without lost: Int?) {
     var start = now
+    let latestStart = now + Self.rolloutLimit
     while violations.isEmpty {
       let changedAt = deployments.map(\.changedAt).reduce(lastScale, max)
       // Each rollout ends a limited number of Pods, at its own pace.
-      start = max(start, rehearsal.untruthfulUntil)
+      start = min(latestStart, max(start, rehearsal.untruthfulUntil))
       if let sentence = imbalance(without: lost) {
         let waited = now - max(changedAt, rehearsal.recoveredAt)
         if waited >= rehearsal.plan.stepTime(of: rehearsal.entry) { return violate(sentence) }
