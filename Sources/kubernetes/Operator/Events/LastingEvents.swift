@@ -32,7 +32,7 @@ struct LastingEvents: Sendable {
   }
 
   mutating func requests(instance: String, now: Now) -> [APIRequest] {
-    if due.isEmpty, nextRound ?? now.instant <= now.instant {
+    if nextRound.map({ due.isEmpty && $0 <= now.instant }) ?? true {
       if nextRound != nil { due = statements.mapValues { [$0] } }
       nextRound = now.instant + Self.interval
     }
