@@ -11,7 +11,7 @@ from lab.clusters import eventually
 from lab.twin_calls import SERVICE, TWIN, Call, Calls, WorseOff, worse_off
 from lab.twins import PROGRAM
 
-GOOD = Call("member", "new", SERVICE, began=100, seconds=0.01, answer="here/a", error="", repeats=0)
+GOOD = Call("member", "new", SERVICE, began=100, seconds=0.01, answer="here/a", error="", repeats=0, port=40000)
 TIMEOUT, STALL, MOVE = {"error": "TimeoutError", "seconds": 3}, {"repeats": 1, "seconds": 1.1}, {"error": "moved"}
 
 
@@ -43,3 +43,11 @@ def test_the_client_notices_a_session_that_moves(request):
         calls.wait_for_answers(SERVICE, count=1)
         servers[SERVICE].pod = b"there/b"
         eventually(lambda: "there" in calls.places(), 30, "the other Pod's answer")
+
+
+def test_only_a_call_from_the_same_port_inherits_a_timeout():
+    first = dataclasses.replace(GOOD, seconds=3, answer="", error="TimeoutError")
+    again = dataclasses.replace(first, began=150)
+    others = [dataclasses.replace(again, port=40002), dataclasses.replace(again, began=300)]
+    assert worse_off([first, again, *others]) == [first, *others]
+    assert worse_off([again], earlier=[first]) == []

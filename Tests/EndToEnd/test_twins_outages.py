@@ -104,20 +104,6 @@ def test_the_first_pod_returns_without_a_peer(twins):
             calls.wait_for_answers(count=40)
 
 
-def test_a_cut_while_the_api_server_is_down(lab, twins):
-    eu = lab.clusters["eu"]
-    twins.bypass_kubectl(eu.control_plane)
-    with twins.calls() as calls:
-        with contextlib.ExitStack() as stack:
-            eu.cut()
-            stack.callback(eu.heal)
-            eu.control_plane.stop("kube-apiserver")
-            stack.callback(eu.control_plane.start, "kube-apiserver")
-            calls.wait_for_answers(count=LASTING)
-        eventually(lambda: eu.kubectl("get", "--raw", "/readyz"), WAIT_SECONDS, "the API server", 1)
-        calls.wait_for_answers(count=LASTING)
-
-
 @pytest.mark.xfail(raises=WorseOff, reason="kube-proxy deletes diverted UDP flows when another Service changes")
 def test_diverted_flows_stay_when_other_services_appear(weighted):
     # Each flow is diverted with a chance of a half, and moves with a half again.
@@ -133,6 +119,22 @@ def test_diversions_end_with_the_gateways(weighted):
         time.sleep(DIVERSION_SECONDS)
         with weighted.calls(["member"], ["new"]) as calls:
             calls.wait_for_answers(count=40)
+
+
+def test_a_cut_while_the_api_server_is_down(lab, twins):
+    """It runs late, because kube-proxy sees no change for up to a minute afterwards."""
+    eu = lab.clusters["eu"]
+    twins.bypass_kubectl(eu.control_plane)
+    with twins.calls() as calls:
+        with contextlib.ExitStack() as stack:
+            eu.cut()
+            stack.callback(eu.heal)
+            eu.control_plane.stop("kube-apiserver")
+            stack.callback(eu.control_plane.start, "kube-apiserver")
+            calls.wait_for_answers(count=LASTING)
+        eventually(lambda: eu.kubectl("get", "--raw", "/readyz"), WAIT_SECONDS, "the API server", 1)
+        calls.wait_for_answers(count=LASTING)
+        eu.kubectl("wait", "--for=condition=Ready", "nodes", "--all", f"--timeout={WAIT_SECONDS}s")
 
 
 def test_the_node_of_a_peer_and_a_gateway_loses_power(lab, twins):

@@ -12,6 +12,8 @@ from .clusters import eventually
 from .request_stream import HELD_UP_SECONDS, NEAR_SECONDS, SLOW_SECONDS, WAIT_SECONDS
 
 SERVICE, TWIN = "service", "twin"
+# nf_conntrack_tcp_timeout_syn_sent, in the kernel's Documentation/networking/nf_conntrack-sysctl.rst.
+UNANSWERED_SECONDS = 120
 
 
 class WorseOff(AssertionError):
@@ -31,6 +33,8 @@ class Call:
     error: str
     """`moved` if a session has changed its Pod."""
     repeats: int
+    port: int
+    """The client's own."""
 
     @property
     def place(self) -> str:
@@ -40,9 +44,17 @@ class Call:
         """kube-proxy can take the same change of two Services in two passes, a second apart (`minSyncPeriod`)."""
         return other.began - NEAR_SECONDS < self.began < other.began + other.seconds + NEAR_SECONDS
 
+    def inherits(self, other: "Call") -> bool:
+        """The node remembers where an unanswered connection went, and sends the next one from its port there too."""
+        return (self.mode == "new" and self.error == other.error == "TimeoutError"
+                and (self.client, self.target, self.port) == (other.client, other.target, other.port)
+                and 0 < self.began - other.began - other.seconds < UNANSWERED_SECONDS)
 
-def worse_off(calls: Sequence[Call]) -> list[Call]:
-    """Returns the calls to the Service that failed, or waited for a repeated packet, while the twin worked."""
+
+def worse_off(calls: Sequence[Call], earlier: Sequence[Call] = ()) -> list[Call]:
+    """Returns the calls to the Service that failed, or waited for a repeated packet, while the twin worked.
+
+    A call that inherits the failure of another, or of an `earlier` one, is judged as that one."""
     failed = [one for one in calls if one.target == TWIN and one.error]
     held_up = [one for one in calls if one.target == TWIN and not one.error and one.seconds >= HELD_UP_SECONDS]
 
@@ -51,14 +63,18 @@ def worse_off(calls: Sequence[Call]) -> list[Call]:
         alike = (one for one in failed if (one.client, one.mode) == (call.client, call.mode))
         has_stalled = call.repeats and call.seconds >= SLOW_SECONDS and not any(map(call.is_near, held_up))
         return bool(call.error or has_stalled) and not any(map(call.is_near, alike))
-    return [one for one in calls if one.target == SERVICE and is_worse(one)]
+    return [one for one in calls
+            if one.target == SERVICE and is_worse(one) and not any(map(one.inherits, [*earlier, *calls]))]
 
 
 class Calls:
     """Runs clients for the time of a block, which begins when the twin answers them all, and ends with the rule."""
 
-    def __init__(self, commands: Mapping[str, Sequence[str]], modes: Sequence[str]) -> None:
+    def __init__(self, commands: Mapping[str, Sequence[str]], modes: Sequence[str],
+                 failures: list[Call] | None = None) -> None:
+        """`failures` are those of these clients so far, and get the new ones."""
         self._commands, self._modes = commands, modes
+        self._failures = [] if failures is None else failures
         self._running: list[tuple[subprocess.Popen[str], threading.Thread]] = []
         self._began = time.time()
         self.all: list[Call] = []
@@ -81,6 +97,7 @@ class Calls:
             process.stdin.close()
         for _, reader in self._running:
             reader.join(WAIT_SECONDS)
+        self._failures += [one for one in self.all if one.error]
         return all(process.wait(WAIT_SECONDS) == 0 for process, _ in self._running)
 
     def __enter__(self) -> "Calls":
@@ -99,7 +116,7 @@ class Calls:
               *self.describe(one for one in self.all if one.error), sep="\n  ")
         if kind is None:
             assert is_complete, "a client has failed"
-            if worse := worse_off(self.all):
+            if worse := worse_off(self.all, self._failures):
                 raise WorseOff("\n".join(["the Service failed while its twin worked", *self.describe(worse)]))
 
     def wait_for_answers(self, target: str = TWIN, place: str = "", count: int = 15,
@@ -121,6 +138,7 @@ class Calls:
     def describe(self, calls: Iterable[Call]) -> list[str]:
         groups = collections.defaultdict(list)
         for one in calls:
-            groups[one.client, one.mode, one.target, one.error or "stalled"].append(one.began - self._began)
+            error = "inherited" if any(map(one.inherits, self._failures)) else one.error or "stalled"
+            groups[one.client, one.mode, one.target, error].append(one.began - self._began)
         return [f"{client}, {mode}, {target}: {len(times)} x {error}, from {min(times):.1f} to {max(times):.1f} s"
                 for (client, mode, target, error), times in sorted(groups.items())]

@@ -68,7 +68,8 @@ class Flow:
                     error = type(failure).__name__
                 repeats = 0 if is_udp else REPEATS.unpack(
                     link.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, REPEATS.size))[0]
-                line = [self._mode, self._label, began, time.time() - began, answer, error, repeats - counted]
+                line = [self._mode, self._label, began, time.time() - began, answer, error, repeats - counted,
+                        link.getsockname()[1]]
                 os.write(1, f"{line}\n".encode())
                 previous, counted = answer, repeats
                 if self._mode == "new" or (error and not is_udp) or stop.wait(PAUSE_SECONDS):

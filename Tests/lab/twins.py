@@ -16,7 +16,7 @@ from .kube.manifests import manifest
 from .kube.node import Node
 from .kube.traits import JSON
 from .request_stream import WAIT_SECONDS
-from .twin_calls import SERVICE, TWIN, Calls
+from .twin_calls import SERVICE, TWIN, Call, Calls
 
 PROGRAM = pathlib.Path(twin_pod.__file__).read_text()
 GRACE_SECONDS = 8
@@ -98,6 +98,7 @@ class Twins:
         self.interpreters = {"member": self.here.python("member"), "outsider": self.outside.python("outsider"),
                              "host": self.here.python("host"), "balancer": [sys.executable]}
         """The command that starts Python at each client."""
+        self._failures: list[Call] = []
 
     def bypass_kubectl(self, node: Node) -> None:
         """Starts the clients in the networks of their Pods on `node`. `kubectl exec` ends with the API server."""
@@ -162,7 +163,8 @@ class Twins:
 
         return Calls({caller: [*self.interpreters[caller], "-c", PROGRAM, "call", *(
             f"{mode},{target},{host(caller, MODES[mode] + suffix)},80"
-            for mode in modes for target, suffix in ((SERVICE, ""), (TWIN, "-twin")))] for caller in clients}, modes)
+            for mode in modes for target, suffix in ((SERVICE, ""), (TWIN, "-twin")))]
+            for caller in clients}, modes, self._failures)
 
 
 @contextlib.contextmanager
