@@ -34,7 +34,8 @@ import Testing
       world.export("own-\(number)", in: "a")
       world.settle()
     }
-    #expect(names.count == 4 && world.warnings(about: "web") == ["NoStandIn"])
+    #expect(names.count == 4)
+    #expect(world.warnings(about: "web") == ["NoStandIn"] + (comesLater ? ["QuotaSpared"] : []))
     #expect(world.planners["a"]?.addresses["blue"]?.count == 6)
     let addresses = world.planners["a"]?.addresses
     limit("1k", as: resource)
@@ -50,6 +51,17 @@ import Testing
     #expect(names == [] && world.planners["a"]?.recheckAfter == .milliseconds(1))
     world.wait(1)
     #expect(names == ["api"])
+  }
+
+  @Test mutating func aMovedAddressIsAWarningUntilTheTeamAcceptsIt() throws {
+    world.settle()
+    limit("3")
+    #expect(world.warnings(about: "web") == ["QuotaSpared"])
+    var imported = try #require(world[.serviceImports, "web", in: "a"])
+    imported.json["metadata"]?["annotations"]?[ImportPlanner.movedKey] = nil
+    world.put(imported, .serviceImports, in: "a")
+    world.settleAndRestart()
+    #expect(world.warnings(about: "web") == [] && world.warnings(about: "api") == ["QuotaSpared"])
   }
 
   @Test mutating func nothingGoesWhileAPlaceIsFree() {

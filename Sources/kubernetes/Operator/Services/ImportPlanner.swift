@@ -111,6 +111,14 @@ public struct ImportPlanner: Sendable {
     return "starling-" + String(repeating: "0", count: 16 - digits.utf8.count) + digits
   }
 
+  /// Marks a ServiceImport whose derived Service has left the namespace, until a user removes the mark.
+  static let movedKey = "starling.dev/moved"
+
+  /// Whether objects of the namespace may refer to the derived Service of a ServiceImport.
+  static func wasInNamespace(_ imported: KubernetesObject?) -> Bool {
+    [MCS.derivedServiceAnnotation, movedKey].contains { imported?.annotations[$0] != nil }
+  }
+
   /// Returns the addresses of the derived Service, to which the service's names resolve in this cluster.
   static func addresses(of service: ServiceImport, in objects: ClusterObjects, home: String)
     -> [IPAddress]
@@ -148,6 +156,7 @@ public struct ImportPlanner: Sendable {
     var annotations = service.annotations.filter { LabelRules.isKey($0.key) }
     // The exporter's value is replaced, because it could send a route to any Service of the namespace.
     annotations[MCS.derivedServiceAnnotation] = ips.isEmpty || isDisplaced ? nil : derived.name
+    annotations[Self.movedKey] = isDisplaced && Self.wasInNamespace(objects[id]) ? "true" : nil
     ImportAnnotations(service, in: slice, reachability(in: slice)).write(to: &annotations)
     NameHints(signed, in: slice, cluster: input.cluster, usesGatewayPath: input.gateways != nil)
       .write(to: &annotations)

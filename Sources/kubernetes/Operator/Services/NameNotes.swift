@@ -117,14 +117,15 @@ struct NameNotes {
       warn("InvalidLabel", "the namespace's label \(label) is \"\(other)\"; \(expected)")
     }
     guard input.planning.displaced.contains(input.name) else { return }
-    let derived = ObjectKey(
-      namespace: input.name.namespace, name: ImportPlanner.derivedName(input.name))
-    let isMoving = input.parts.objects[ObjectID(.services, derived)] != nil
+    let hasMoved = ImportPlanner.wasInNamespace(input.importObject)
+    let accept =
+      ". If none does, run `kubectl annotate -n \(input.name.namespace) serviceimport \(input.name.name) "
+      + "\(ImportPlanner.movedKey)-`"
     add(
       "QuotaSpared",
-      "the Service \(derived.name) is in \(input.planning.home), to spare this "
-        + "namespace's quota. If an Ingress or a route needs it here, run: \(command(true))",
-      isWarning: isMoving)
+      "the Service \(ImportPlanner.derivedName(input.name)) is in \(input.planning.home), to spare this "
+        + "namespace's quota. If an Ingress or a route needs it here, run `\(command(true))`"
+        + (hasMoved ? accept : ""), isWarning: hasMoved)
   }
 
   private var label: String { ObjectNames.standInWish + input.name.name }
