@@ -1,4 +1,4 @@
-internal import Base
+public import Base
 
 extension K8s {
   /// A NetworkPolicy (`NetworkPolicySpec` of k8s.io/api/networking/v1).
@@ -31,6 +31,11 @@ extension K8s {
       public var matchesAllPeers: Bool {
         let list = json.items(peers)
         return list.isEmpty || list.contains(where: Self.matchesAll)
+      }
+
+      /// The ranges of the rule's `ipBlock`s. `except` is not read.
+      public var ranges: [IPPrefix] {
+        json.items(peers).compactMap { $0.at("ipBlock", "cidr")?.string.flatMap { IPPrefix($0) } }
       }
 
       private static func matchesAll(_ peer: JSON) -> Bool {

@@ -205,8 +205,14 @@ public struct NodeNetworkPlanner: Sendable {
     }
     for node in dirty { planNode(node, objects, plan.view, services.index) }
     // Events refer to the slice's object, which may appear later.
-    if !dirty.isEmpty || changed.contains(where: { $0.type == .slices }) {
+    if !dirty.isEmpty || isViewChanged
+      || changed.contains(where: { $0.type == .slices || $0.type == .networkPolicies })
+    {
       statements = findings(objects)
+      if hosts.count > 1 {
+        let isolated = IsolatedHostPods(pods: pods, namespaces: namespaces, objects: objects)
+        statements.formUnion(plan.view.slices(of: cluster).compactMap(isolated.warning))
+      }
     }
     dirty = []
     isStale = false

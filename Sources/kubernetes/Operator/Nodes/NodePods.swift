@@ -36,6 +36,7 @@ struct NodePods: Sendable {
   private var byNode: [String: Set<ObjectKey>] = [:]
   /// The Pods that are gateways.
   private(set) var gateways: [ObjectKey: Pod] = [:]
+  private(set) var inHostNetwork: [ObjectKey: Pod] = [:]
   /// The Pod of each address. Pods in a node's network are left out.
   private var places: [IPAddress: ObjectKey] = [:]
 
@@ -69,6 +70,7 @@ struct NodePods: Sendable {
       byNode[new.node, default: []].insert(key)
       for address in new.addresses where !new.usesHostNetwork { places[address] = key }
     }
+    inHostNetwork[key] = new?.usesHostNetwork == true ? new : nil
     gateways[key] = new?.gateway == nil ? nil : new
     return Set([old?.node, new?.node].compactMap { $0 })
   }
