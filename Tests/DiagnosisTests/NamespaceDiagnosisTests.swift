@@ -96,6 +96,14 @@ import Testing
     #expect(world.findings()["NameAmbiguous"]?.object == "service/shop/web")
   }
 
+  @Test mutating func aNameThatASliceOfAllNamespacesHidesIsReported() throws {
+    try world.apply("blue", "other", inB: "shop")
+    world.export(from: "b", into: "blue")
+    #expect(world.findings()["NameAmbiguous"] == nil)
+    world.label(["other": "blue"])
+    #expect(world.findings()["NameAmbiguous"]?.object == "service/shop/web")
+  }
+
   @Test mutating func explainNamesTheSliceThatHidesAName() throws {
     try world.apply("blue", "other", inB: "shop")
     world.export(from: "b", into: "blue")

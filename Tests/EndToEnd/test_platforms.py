@@ -213,6 +213,25 @@ def test_where_agents_are_forbidden_the_gateways_serve_and_an_upgrade_keeps_all_
 
 
 @pytest.mark.slow
+def test_doctor_names_a_reverse_zone_that_openshift_lacks(start_lab):
+    via_host = dataclasses.replace(OPENSHIFT, cni=dataclasses.replace(OPENSHIFT.cni, bypasses_node=False))
+    cluster = start_lab(via_host).clusters["openshift"]
+    gateway = {"gatewayConfig": {"routingViaHost": True, "ipForwarding": "Global"}}
+    cluster.kubectl("patch", "networks.operator.openshift.io/cluster", "--type=merge", "-p",
+                    json.dumps({"spec": {"defaultNetwork": {"ovnKubernetesConfig": gateway}}}))
+
+    def is_reported():
+        return "ReverseZoneMissing" in starling("doctor", "--context=openshift")[1]
+    assert install("openshift")[0] == 0
+    # As for a slice that the cluster has joined since.
+    cluster.kubectl("patch", "dnses.operator.openshift.io/default", "--type=json", "-p", json.dumps([
+        {"op": "replace", "path": "/spec/servers/0/zones", "value": ["clusterset.local", "slice.local"]}]))
+    eventually(is_reported, WAIT_SECONDS, "the finding", 2)
+    assert install("openshift")[0] == 0
+    eventually(lambda: starling("doctor", "--context=openshift")[0] == 0, WAIT_SECONDS, "no finding", 2)
+
+
+@pytest.mark.slow
 def test_images_from_a_folder_reach_rke2_and_not_talos(start_lab):
     folder = start_lab(RKE2, TALOS).archives
     status, said = starling("install", "--context=talos", "--from", str(folder))

@@ -94,6 +94,8 @@ struct Cure {
     case .sliceMissing: "Apply the slice. If the label is wrong or left over, correct or remove it."
     case .sliceStalled: "Correct what the message names: see docs/events.md#a-slice-with-a-spec."
     case .annotationIgnored: "Correct the annotation: see docs/kubernetes.md#services."
+    case .reverseZoneMissing:
+      "On OpenShift, run `starling install` again. With a DNS of your own, forward the zone to the peers."
     case .clusterDNSNotForwarding:
       "Check that the cluster's DNS runs, and that it forwards the zones: see `kubernetes.dns.adapter`."
     case .loadBalancerPending: "Check the cluster's load balancer controller."

@@ -72,6 +72,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case annotationIgnored = "AnnotationIgnored"
   case nameAmbiguous = "NameAmbiguous"
   case limitReached = "LimitReached"
+  case reverseZoneMissing = "ReverseZoneMissing"
   case clusterDNSNotForwarding = "ClusterDNSNotForwarding"
   case loadBalancerPending = "LoadBalancerPending"
   case nodeAgentMissing = "NodeAgentMissing"
@@ -93,8 +94,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .resolverNotForwarding, .namespaceUnlabelled, .nodeAgentMissing, .kubeProxyDown,
       .peerDegraded, .tunnelDegraded, .singlePeer, .peerNotAdmitted, .peersOnOneNode,
       .gatewaysOnOneNode, .standbyDNSDown, .stateNotSaved, .spreadShort, .spreadLimited,
-      .olderSigner,
-      .labelNotInGit,
+      .olderSigner, .labelNotInGit, .reverseZoneMissing,
       .sliceMissing, .sliceStalled, .annotationIgnored, .nameAmbiguous, .limitReached:
       .warning
     default: .error

@@ -9,7 +9,7 @@ struct NameLimits {
 
   private var slices: [SliceView] { view.slices(of: cluster).filter { $0.isActive(cluster) } }
 
-  var findings: [Finding] { ambiguousNames + fullExports + reverseZones }
+  var findings: [Finding] { ambiguousNames + hiddenNames + fullExports + reverseZones }
 
   /// All Pods share one DNS, so one slice answers for a name that two have. A namespace of this cluster settles which.
   private var ambiguousNames: [Finding] {
@@ -32,6 +32,26 @@ struct NameLimits {
         .nameAmbiguous, $0.key,
         "the slices \($0.value.sorted().joined(separator: ", ")) have this name, and only one answers for it"
       )
+    }
+  }
+
+  /// A slice of all namespaces also has the names of those that take no part here.
+  private var hiddenNames: [Finding] {
+    guard case let slices = slices, slices.count > 1,
+      let labels = view.clusters[cluster]?.namespaces?.slices
+    else { return [] }
+    return slices.flatMap { slice in
+      slice.services.map(\.service).compactMap { service -> Finding? in
+        guard labels[service.namespace] == nil else { return nil }
+        let owners = slices.filter {
+          $0.member(cluster)?.includes(namespace: service.namespace) == true
+        }
+        guard !owners.isEmpty, owners.allSatisfy({ $0.service(service) == nil }) else { return nil }
+        return Finding(
+          .nameAmbiguous, "service/\(service)",
+          "another slice has its namespace in this cluster, so its names below svc do not resolve",
+          slice: slice.name)
+      }
     }
   }
 

@@ -94,6 +94,13 @@ package struct Prober: Sendable {
     }
   }
 
+  /// Returns whether `servers` name a peer as the server of a zone. Peers have their name in one of `homes`.
+  package func isForwarded(_ zone: String, homes: [String], at servers: [IPEndpoint]) async -> Bool
+  {
+    let records = (try? await ask(zone, RecordType.ns, at: servers)) ?? []
+    return homes.compactMap { DomainName("ns.dns.\($0)") }.contains { records.contains(.name($0)) }
+  }
+
   // MARK: Connections
 
   func open(_ target: IPEndpoint) async throws -> ProbeSocket {

@@ -1,6 +1,6 @@
 public import Base
 public import Kubernetes
-internal import Slices
+public import Slices
 
 /// The DNS zones in which the addresses of slices have their PTR records.
 public enum ReverseZones {
@@ -19,7 +19,7 @@ public enum ReverseZones {
   }
 
   /// Returns the zones of the slices in which a cluster has addresses.
-  static func of(_ cluster: String, in view: ClustersetView) -> [String] {
+  public static func of(_ cluster: String, in view: ClustersetView) -> [String] {
     let networks = view.slices(of: cluster).filter { $0.isActive(cluster) }.compactMap(\.network)
     return covering(networks.filter { $0.overlay != .none }.flatMap(\.ranges))
   }

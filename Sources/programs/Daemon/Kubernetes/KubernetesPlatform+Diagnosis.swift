@@ -6,6 +6,7 @@ internal import KubernetesIO
 internal import Operator
 internal import POSIX
 internal import PeerIO
+internal import Replication
 internal import Slices
 
 extension KubernetesPlatform {
@@ -30,6 +31,7 @@ extension KubernetesPlatform {
       ClusterDiagnosis($0, namespace: namespace, advertised: engine.advertised)
     }
     async let zone = clusterDNS()
+    async let missingZones = isThorough ? missingReverseZones() : []
     async let reviews = isThorough ? accessReviews() : nil
     async let proxies = kubeProxies(isThorough ? parts?.nodes ?? [] : [])
     async let deployed =
@@ -42,7 +44,7 @@ extension KubernetesPlatform {
     (single.warnings, single.refusals) = await (executor.warnings, connection.writer.refusals)
     var probes = ClusterProbes()
     probes.hasOpenWatch = await connection.watch.isConnected != false
-    (probes.zone, probes.reviews) = await (zone, reviews)
+    (probes.zone, probes.missingZones, probes.reviews) = await (zone, missingZones, reviews)
     (probes.kubeProxies, probes.fluxNamespaces) = await (proxies, deployed)
     let own = parts?.findings(now: SystemClock.now.wallMilliseconds, agents: agents) ?? []
     return own + single.findings + probes.findings
@@ -72,6 +74,18 @@ extension KubernetesPlatform {
   private func clusterDNS() async -> ProbeResult? {
     guard configuration.kubernetes.kubeconfig == nil, !nameServers.isEmpty else { return nil }
     return await Prober().zone(at: Prober.systemServers)
+  }
+
+  /// Without an adapter, the peer does not forward a new slice's zones. Without node agents, Pods meet no slice address.
+  private func missingReverseZones() async -> [String] {
+    let options = configuration.kubernetes
+    guard options.kubeconfig == nil, !nameServers.isEmpty, options.dnsAdapter == "none",
+      options.dataPath == "nodes", let view
+    else { return [] }
+    let homes = engine.identity.genesis.zones
+    return await ReverseZones.of(cluster, in: view).concurrentMap {
+      await Prober().isForwarded($0, homes: homes, at: Prober.systemServers) ? nil : $0
+    }.compactMap { $0 }
   }
 
   /// An open watch outlives the loss of its right, so the peer asks.
