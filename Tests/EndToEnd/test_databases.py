@@ -13,14 +13,14 @@ from lab.workloads import GATEWAYS, Workloads
 pytestmark = [pytest.mark.slow, pytest.mark.clusters()]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="module", autouse=True)
 def layers():
+    """`autouse` puts it before the lab, from which no mirror is reachable."""
     return {database: database.layer() for database in (ETCD, REDIS, POSTGRESQL)}
 
 
 @pytest.fixture(scope="module")
 def pair(layers, lab, with_starling):
-    """`layers` comes first: no mirror is reachable from the lab."""
     for database, layer in layers.items():
         lab.registry.push(layer, f"{database.page}:debian", "tarball")
     return with_starling
