@@ -74,7 +74,8 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
         eventually(lambda peers=peers: members() == ["alive"] * peers, 60, f"the older cluster sees {peers} peers", 1)
         eventually(lambda runs=runs: release() == (runs, runs == newer), 60, f"the older cluster sees {runs}", 1)
         if step:
-            assert objects() == before
+            # A grant may name this key, and there is no other copy.
+            assert objects() == before | {"secret/starling-signer"}
     eventually(lambda: not has_plugin(), 60, "the plugin is gone, since no slice has overlay pod", 1)
     assert installed.starling("upgrade", "--context", bare[1]) == 0
     installed.deploy(bare)
