@@ -5,11 +5,18 @@ import Testing
 
 @Suite struct IsolatedHostPodsTests {
   @Test(arguments: [
-    ("shop", "10.0.0.0/8", true), ("ingress", "10.0.0.0/8", true),
-    ("shop", "192.168.0.0/24", false),
-    ("other", "10.0.0.0/8", false), ("kube-system", "10.0.0.0/8", false),
+    ("shop", "{}", true), ("ingress", "{}", true), ("other", "{}", false),
+    ("kube-system", "{}", false),
+    ("shop", #"{"ingress": [{"from": [{"ipBlock": {"cidr": "192.168.0.0/24"}}]}]}"#, false),
+    ("shop", #"{"ingress": [{"ports": [{"port": 80}]}]}"#, false),
+    ("shop", #"{"egress": [{"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}]}"#, true),
+    (
+      "shop",
+      #"{"ingress": [{"from": [{"ipBlock": {"cidr": "0.0.0.0/0", "except": ["192.0.0.0/8"]}}]}]}"#,
+      true
+    ),
   ])
-  func aPodThatNoPolicyAdmitsIsReported(namespace: String, admitted: String, isCut: Bool) throws {
+  func aPodThatNoPolicyAdmitsIsReported(namespace: String, policy: String, isCut: Bool) throws {
     var world = try NodeWorld()
     for type in [ResourceType.slices, .networkPolicies] { world.objects[type] = ObjectStore() }
     world.put(.slices, "", "bench")
@@ -17,8 +24,7 @@ import Testing
     world.node("node1", "192.168.0.2")
     world.pod("web", "10.244.0.2", on: "node0")
     world.pod("proxy", "192.168.0.2", on: "node1", in: namespace, isHost: true)
-    let rule: JSON = ["from": [["ipBlock": ["cidr": .string(admitted)]]]]
-    world.put(.networkPolicies, "shop", "own", ["spec": ["ingress": [rule]]])
+    world.put(.networkPolicies, "shop", "own", ["spec": try JSON(parsing: Array(policy.utf8))])
     try world.settle()
     #expect(world.statements.isEmpty)
 

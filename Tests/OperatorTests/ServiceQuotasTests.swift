@@ -62,6 +62,9 @@ import Testing
     world.put(imported, .serviceImports, in: "a")
     world.settleAndRestart()
     #expect(world.warnings(about: "web") == [] && world.warnings(about: "api") == ["QuotaSpared"])
+    world.remove(.resourceQuotas, "team", in: "a")
+    world.settle()
+    #expect(names.count == 4 && world.warnings(about: "api") == [])
   }
 
   @Test mutating func nothingGoesWhileAPlaceIsFree() {

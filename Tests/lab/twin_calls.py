@@ -46,7 +46,7 @@ class Call:
 
     def inherits(self, other: "Call") -> bool:
         """The node remembers where an unanswered connection went, and sends the next one from its port there too."""
-        return (self.mode == "new" and self.error == other.error == "TimeoutError"
+        return (self.mode == other.mode == "new" and self.error == other.error == "TimeoutError"
                 and (self.client, self.target, self.port) == (other.client, other.target, other.port)
                 and 0 < self.began - other.began - other.seconds < UNANSWERED_SECONDS)
 

@@ -14,8 +14,8 @@ public struct ClusterProbes: Sendable {
   public var reviews: [(right: String, isAllowed: Bool)]?
   /// The answer of the Pods' resolver for the zone of the ClusterSet.
   public var zone: ProbeResult?
-  /// The reverse zones of slices that the Pods' resolver does not forward to the peers.
-  public var missingZones: [String] = []
+  /// The first reverse zone of a slice that the Pods' resolver does not forward to the peers.
+  public var missingZone: String?
   public var kubeProxies: [(node: String, contact: Silence.Contact)] = []
   /// The namespaces of `fluxSelector`, with their managed fields.
   public var fluxNamespaces: [JSON] = []
@@ -38,12 +38,12 @@ public struct ClusterProbes: Sendable {
     }
     if let zone, zone.outcome != .passed {
       out.append(Finding(.clusterDNSNotForwarding, "zone/clusterset.local", zone.detail))
-    } else {
-      out += missingZones.map {
+    } else if let missingZone {
+      out.append(
         Finding(
-          .reverseZoneMissing, "zone/\($0)",
-          "the cluster's DNS does not forward it, so reverse lookups of other clusters' Pods fail")
-      }
+          .reverseZoneMissing, "zone/\(missingZone)",
+          "the cluster's DNS does not give the peers' answers, so reverse lookups of other clusters' Pods fail"
+        ))
     }
     // Some CNIs replace kube-proxy, so a port that is closed on all nodes says nothing.
     if kubeProxies.contains(where: { $0.contact == .accepted }) {

@@ -68,7 +68,7 @@ struct Cure {
     case .olderSigner:
       "Upgrade the cluster. Until then, annotate its Slice objects with starling.dev/on-delete=Keep."
     case .nameAmbiguous:
-      "Rename one of them. For a service, you can also add its namespace to the slice that should answer."
+      "Let the slice that should answer list the service's namespace for this cluster. Of two equal names, you can rename one."
     case .limitReached:
       "Divide the Service, or give the slices ranges that end at an octet, such as a /16."
     case .servicesFileInvalid: "Correct the file. Its last valid content stays in force."
@@ -95,7 +95,7 @@ struct Cure {
     case .sliceStalled: "Correct what the message names: see docs/events.md#a-slice-with-a-spec."
     case .annotationIgnored: "Correct the annotation: see docs/kubernetes.md#services."
     case .reverseZoneMissing:
-      "On OpenShift, run `starling install` again. With a DNS of your own, forward the zone to the peers."
+      "On OpenShift, run `starling install` again. With a DNS of your own, forward the slices' reverse zones to the peers."
     case .clusterDNSNotForwarding:
       "Check that the cluster's DNS runs, and that it forwards the zones: see `kubernetes.dns.adapter`."
     case .loadBalancerPending: "Check the cluster's load balancer controller."

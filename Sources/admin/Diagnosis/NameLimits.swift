@@ -41,15 +41,18 @@ struct NameLimits {
       let labels = view.clusters[cluster]?.namespaces?.slices
     else { return [] }
     return slices.flatMap { slice in
-      slice.services.map(\.service).compactMap { service -> Finding? in
+      var reported: Set<String> = []
+      return slice.services.map(\.service).compactMap { service -> Finding? in
         guard labels[service.namespace] == nil else { return nil }
         let owners = slices.filter {
           $0.member(cluster)?.includes(namespace: service.namespace) == true
         }
-        guard !owners.isEmpty, owners.allSatisfy({ $0.service(service) == nil }) else { return nil }
+        guard !owners.isEmpty, owners.allSatisfy({ $0.service(service) == nil }),
+          reported.insert(service.namespace).inserted
+        else { return nil }
         return Finding(
           .nameAmbiguous, "service/\(service)",
-          "another slice has its namespace in this cluster, so its names below svc do not resolve",
+          "another slice has its namespace in this cluster, so the namespace's names below svc do not resolve",
           slice: slice.name)
       }
     }

@@ -18,6 +18,31 @@ extension K8s {
         + object.spec.items("egress").map { Rule(json: $0, peers: "to") }
     }
 
+    /// The addresses that ingress rules admit at some port. Selectors are not read.
+    public var sources: [Block] {
+      object.spec.items("ingress").map { $0.items("from") }.flatMap { peers in
+        peers.isEmpty ? [Block()] : peers.compactMap { $0["ipBlock"].flatMap(Block.init) }
+      }
+    }
+
+    /// An `IPBlock`, or all addresses.
+    public struct Block: Hashable, Sendable {
+      private var range: IPPrefix?
+      private var exceptions: [IPPrefix] = []
+
+      init() {}
+
+      init?(_ json: JSON) {
+        guard let range = json["cidr"]?.string.flatMap({ IPPrefix($0) }) else { return nil }
+        self.range = range
+        exceptions = json.items("except").compactMap(\.string).compactMap { IPPrefix($0) }
+      }
+
+      public func contains(_ address: IPAddress) -> Bool {
+        range?.contains(address) != false && !exceptions.contains { $0.contains(address) }
+      }
+    }
+
     /// A rule that allows traffic (`NetworkPolicyIngressRule` or `NetworkPolicyEgressRule`).
     public struct Rule: Sendable {
       let json: JSON
@@ -31,11 +56,6 @@ extension K8s {
       public var matchesAllPeers: Bool {
         let list = json.items(peers)
         return list.isEmpty || list.contains(where: Self.matchesAll)
-      }
-
-      /// The ranges of the rule's `ipBlock`s. `except` is not read.
-      public var ranges: [IPPrefix] {
-        json.items(peers).compactMap { $0.at("ipBlock", "cidr")?.string.flatMap { IPPrefix($0) } }
       }
 
       private static func matchesAll(_ peer: JSON) -> Bool {

@@ -18,20 +18,33 @@ struct IsolatedHostPods {
     let allowed = Set(slice.isolation.allowedNamespaces).subtracting([
       ClusterDNSPlanner.namespace, pods.namespace,
     ])
-    let admitted = objects.list(K8s.NetworkPolicy.self)
-      .filter { namespaces[$0.namespace] == slice.name }.flatMap(\.rules).flatMap(\.ranges)
-    let cut = pods.inHostNetwork.filter { key, pod in
+    let wanted = pods.inHostNetwork.filter { key, pod in
       (namespaces[key.namespace] == slice.name || allowed.contains(key.namespace))
         && !pod.isOptedOut && !pod.addresses.isEmpty
-        && !admitted.contains { range in pod.addresses.contains { range.contains($0) } }
     }
-    return cut.keys.min().map {
+    guard !wanted.isEmpty else { return nil }
+    let sources = Set(
+      objects.list(K8s.NetworkPolicy.self).filter { namespaces[$0.namespace] == slice.name }
+        .flatMap(\.sources))
+    func isAdmitted(_ address: IPAddress) -> Bool { sources.contains { $0.contains(address) } }
+    let cut = wanted.sorted { $0.key < $1.key }.first { _, pod in
+      !pod.addresses.contains(where: isAdmitted)
+        && !innerAddresses(of: pod.node).contains(where: isAdmitted)
+    }
+    return cut.map {
       EventRecorder.Statement(
         object, .slices, isWarning: true, reason: "HostNetworkIsolated",
         note:
-          "Pod \($0) has hostNetwork, so isolation drops its traffic with Pods on other nodes. "
-          + "Admit the nodes' addresses with an ipBlock in a NetworkPolicy, or give the Pod the label "
-          + "\(ObjectNames.optOut) if it does not need the slice")
+          "Pod \($0.key) has hostNetwork, so isolation drops its traffic with Pods on other nodes. "
+          + "Admit the nodes in an ingress rule of a NetworkPolicy. If the Pod does not need the slice, "
+          + "give its template the label \(ObjectNames.optOut)=true")
     }
+  }
+
+  private func innerAddresses(of node: String) -> [IPAddress] {
+    objects.get(K8s.Node.self, ObjectKey(name: node)).flatMap {
+      MasqueradeAddresses.of($0, among: pods)
+    }
+      ?? []
   }
 }

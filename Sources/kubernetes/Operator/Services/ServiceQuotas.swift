@@ -96,13 +96,13 @@ struct ServiceQuotas: Sendable {
     guard let fits = rooms[namespace]?.fits(use.kind), !Self.isAskedFor(use, objects),
       rooms[namespace]?.admitted[use.kind]?.contains(use.service) != true
     else { return true }
-    guard !isElsewhere else { return false }
-    if fits {
+    let isAdmitted = fits && !isElsewhere
+    if isAdmitted {
       rooms[namespace]?.admitted[use.kind, default: []].insert(use.service)
     } else {
       rooms[namespace]?.refused.insert(use)
     }
-    return fits
+    return isAdmitted
   }
 
   mutating func release(_ use: Use) {

@@ -31,7 +31,7 @@ extension KubernetesPlatform {
       ClusterDiagnosis($0, namespace: namespace, advertised: engine.advertised)
     }
     async let zone = clusterDNS()
-    async let missingZones = isThorough ? missingReverseZones() : []
+    async let missingZone = isThorough ? missingReverseZone() : nil
     async let reviews = isThorough ? accessReviews() : nil
     async let proxies = kubeProxies(isThorough ? parts?.nodes ?? [] : [])
     async let deployed =
@@ -44,7 +44,7 @@ extension KubernetesPlatform {
     (single.warnings, single.refusals) = await (executor.warnings, connection.writer.refusals)
     var probes = ClusterProbes()
     probes.hasOpenWatch = await connection.watch.isConnected != false
-    (probes.zone, probes.missingZones, probes.reviews) = await (zone, missingZones, reviews)
+    (probes.zone, probes.missingZone, probes.reviews) = await (zone, missingZone, reviews)
     (probes.kubeProxies, probes.fluxNamespaces) = await (proxies, deployed)
     let own = parts?.findings(now: SystemClock.now.wallMilliseconds, agents: agents) ?? []
     return own + single.findings + probes.findings
@@ -77,15 +77,17 @@ extension KubernetesPlatform {
   }
 
   /// Without an adapter, the peer does not forward a new slice's zones. Without node agents, Pods meet no slice address.
-  private func missingReverseZones() async -> [String] {
+  private func missingReverseZone() async -> String? {
     let options = configuration.kubernetes
     guard options.kubeconfig == nil, !nameServers.isEmpty, options.dnsAdapter == "none",
       options.dataPath == "nodes", let view
-    else { return [] }
+    else { return nil }
     let homes = engine.identity.genesis.zones
-    return await ReverseZones.of(cluster, in: view).concurrentMap {
-      await Prober().isForwarded($0, homes: homes, at: Prober.systemServers) ? nil : $0
-    }.compactMap { $0 }
+    for zone in ReverseZones.of(cluster, in: view)
+    where await !Prober().isForwarded(zone, homes: homes, at: Prober.systemServers) {
+      return zone
+    }
+    return nil
   }
 
   /// An open watch outlives the loss of its right, so the peer asks.
