@@ -22,7 +22,7 @@ import Testing
     world.pass(after: duration)
   }
 
-  @Test mutating func aClusterLeavesTheAnswersAfterFifteenSecondsAndReturnsAtOnce() throws {
+  @Test mutating func aClusterLeavesTheAnswersAfterFifteenSecondsAndReturnsAfterFive() throws {
     world.heard = ["a", "c"]
     #expect(try world.answers() == ["b", "c"])
     let start = world.now.instant
@@ -30,6 +30,10 @@ import Testing
     #expect(world.now.instant - start == .seconds(15))
     #expect(try names?.addresses() == Set(world.published(by: "c").map(\.address)))
     world.heard = ["a", "b", "c"]
+    #expect(try world.answers() == ["c"])
+    let heard = world.now.instant
+    _ = world.nextPass()
+    #expect(world.now.instant - heard == .seconds(5) && demoted == [])
     #expect(try world.answers() == ["b", "c"])
   }
 
@@ -70,10 +74,10 @@ import Testing
     world.local.demoted = ["b"]
     world.pass()
     world.local.demoted = []
-    hear("b", "c", for: .seconds(1))
+    hear("b", "c", for: .seconds(6))
     #expect(demoted == ["b"])
     world.roundTrips["b"] = .milliseconds(5)
-    world.pass()
+    hear("b", "c", for: .seconds(5))
     #expect(demoted == [])
   }
 

@@ -165,6 +165,7 @@ import Tunnel
     try settle()
     #expect(listed() == ["10.100.0.2"])
     try settle(after: .seconds(15))
+    try settle(after: .seconds(5))
     #expect(listed() == ["10.100.0.2", old])
   }
 

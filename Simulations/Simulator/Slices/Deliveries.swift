@@ -3,13 +3,28 @@ internal import Peer
 
 /// When the simulated network last delivered a message of each cluster to one process.
 struct Deliveries {
+  /// The silence after which a cluster may be demoted, and how long that may go on after it (docs/traffic.md). The
+  /// second has a second more, for the pass that notices the end.
+  private static let (patience, probation) = (Duration.seconds(15), Duration.seconds(6))
+
   private let start: Instant
   private var latest: [NodeID: Instant] = [:]
+  /// When each peer last ended a long silence.
+  private var returns: [NodeID: Instant] = [:]
 
   init(since start: Instant) { self.start = start }
 
   mutating func note(_ input: Peer.Input, now: Instant) {
-    if case .received(let sender, _) = input { latest[sender] = now }
+    guard case .received(let sender, _) = input else { return }
+    if now - latest[sender, default: start] >= Self.patience { returns[sender] = now }
+    latest[sender] = now
+  }
+
+  func allowsDemotion(of cluster: String, _ simulation: Simulation) -> Bool {
+    simulation.machines.filter { $0.configuration.cluster == cluster }.allSatisfy { peer in
+      simulation.now - latest[peer.id, default: start] >= Self.patience
+        || returns[peer.id].map { simulation.now - $0 < Self.probation } == true
+    }
   }
 
   /// Returns for how long the process has run without a direct message from any peer of a cluster.

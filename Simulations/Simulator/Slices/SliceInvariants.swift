@@ -16,8 +16,6 @@ public final class SliceInvariants: Observer {
   private(set) var feeds: [ExportFeed] = []
   /// Of one collection, restarts of the peer included.
   private static let requestsPerMinute = 120
-  /// The silence after which a cluster may be demoted (docs/traffic.md).
-  private static let demotionTime: Duration = .seconds(15)
   /// How long names may keep the last cluster of a service after its tunnels have stopped answering.
   private static let lastWayTime: Duration = .seconds(5)
   /// Keyed by machine.
@@ -125,7 +123,11 @@ public final class SliceInvariants: Observer {
         if present.contains(export.cluster) {
           guard !addresses.isSubset(of: answers) else { continue }
           let silence = deliveries[index]?.silence(of: export.cluster, simulation) ?? .zero
-          if export.cluster != agent.cluster, silence >= Self.demotionTime { continue }
+          if export.cluster != agent.cluster,
+            deliveries[index]?.allowsDemotion(of: export.cluster, simulation) == true
+          {
+            continue
+          }
           invariants.violate(
             "11: peer \(index) does not answer with \(export.cluster), which it heard "
               + "\(Int(silence.milliseconds)) ms ago", simulation)

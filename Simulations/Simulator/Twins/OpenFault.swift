@@ -18,7 +18,7 @@ public enum OpenFault: String, CaseIterable, Sendable {
   case noFailoverOnNodes = "no-failover-on-nodes"
   /// A dead Pod of another cluster gets connections until its kubelet reports it.
   case unprobedEndpoint = "unprobed-endpoint"
-  /// A cluster that is heard again gets connections for its old endpoints, until its present ones have arrived.
+  /// A cluster that is heard again gets connections for its old endpoints, if no demotion lasts until its present ones arrive.
   case staleAfterSilence = "stale-after-silence"
   /// Clients outside the slice meet borrowed endpoints beside the first ready Pod, until the leader has reacted.
   case outsiderAtFirstPod = "outsider-at-first-pod"

@@ -4,15 +4,23 @@ internal import Base
 struct SilenceTracker: Sendable {
   /// How long a cluster may be unheard. The restart of a cluster's only peer takes less, and moves no traffic.
   static let patience: Duration = .seconds(15)
+  /// How long a demotion outlasts the silence. A peer is heard before it has read and published its present endpoints.
+  static let probation: Duration = .seconds(5)
 
-  private(set) var demoted: Set<String> = []
+  var demoted: Set<String> { silent.union(probations.keys) }
+
+  private var silent: Set<String> = []
+  /// The end of the demotion of each cluster that is heard again.
+  private var probations: [String: Instant] = [:]
   /// The time at which each unheard cluster will be demoted.
   private var deadlines: [String: Instant] = [:]
   /// The time until which each inherited demotion ends only by an answer to this peer's own probe. A new process learns of
   /// members from others, and takes a dead one for alive at first.
   private var doubts: [String: Instant] = [:]
 
-  var nextDeadline: Instant { (Array(deadlines.values) + doubts.values).min() ?? .distantFuture }
+  var nextDeadline: Instant {
+    (Array(deadlines.values) + doubts.values + probations.values).min() ?? .distantFuture
+  }
 
   /// Follows the clusters that gossip hears.
   ///
@@ -26,15 +34,17 @@ struct SilenceTracker: Sendable {
     let roundTrips = doubts.isEmpty ? [:] : peer.roundTrips
     doubts = doubts.filter { now < $0.value && roundTrips[$0.key] == nil }
     let unheard = others.subtracting(peer.heardClusters.subtracting(doubts.keys))
-    demoted = demoted.union(inherited).intersection(unheard)
-    let waiting = unheard.subtracting(demoted)
+    for cluster in silent.subtracting(unheard) { probations[cluster] = now + Self.probation }
+    probations = probations.filter { now < $0.value }
+    silent = silent.union(inherited).intersection(unheard)
+    let waiting = unheard.subtracting(silent)
     // If several clusters fall silent and none is left, the likely cause is here. The silence of one cluster is ambiguous,
     // and its endpoints are out of date either way.
     let isCutOff = waiting.count > 1 && unheard == others
     deadlines = (isCutOff ? [] : waiting).reduce(into: [:]) { [deadlines] next, cluster in
       next[cluster] = deadlines[cluster] ?? now + Self.patience
     }
-    demoted.formUnion(deadlines.filter { $0.value <= now }.keys)
+    silent.formUnion(deadlines.filter { $0.value <= now }.keys)
     deadlines = deadlines.filter { $0.value > now }
   }
 }

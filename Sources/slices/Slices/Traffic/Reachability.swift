@@ -15,7 +15,7 @@ public struct Reachability: Hashable, Sendable {
   public var rttMicroseconds: [String: Int]
   /// Clusters that membership holds for dead or cannot hear: shown, and withdraws nothing alone.
   public var stale: Set<String>
-  /// The `stale` clusters that have been unheard for too long. They cannot report dead endpoints, so they come last.
+  /// The clusters that are, or just were, unheard for too long. Their endpoints may be dead, so they come last.
   public var demoted: Set<String> = []
   /// The percentage of its endpoints that a cluster still offers while it is being drained.
   public var draining: [String: Int] = [:]
