@@ -150,6 +150,11 @@ def test_a_team_gets_all_of_its_quota_and_still_reaches_the_imports(sites):
     assert "quota" in here.note("web", "NoStandIn")
     connect = f"print(socket.create_connection((b'web.{here.namespace}.svc.clusterset.local.', 80), 3))"
     eventually(lambda: here.run(connect), WAIT, "the standard name", 0.5)
+    here.kubectl("label", "namespace", here.namespace, "stand-in.starling.dev/web=true")
+    eventually(lambda: "ObjectRefused" in installed.findings(here.context), WAIT, "the quota refuses the return", 1)
+    assert here.run(connect)
+    here.kubectl("delete", "services", "three", "four")
+    here.wait_for_stand_ins("web")
     there.kubectl("delete", "serviceexports", "--all")
     left = ["get", "services,endpointslices", "-A", "-oname", f"-lstarling.dev/import-namespace={here.namespace}"]
     eventually(lambda: not installed.kubectl(here.context, *left), WAIT, "the addresses are gone", 0.5)

@@ -80,6 +80,28 @@ import Testing
     #expect(proxied == gateways)
   }
 
+  @Test mutating func ownPodsServeUntilTheGatewaysHaveThePort() throws {
+    func prefer(_ affinity: String, slow: Int? = nil) throws -> Set<String> {
+      var export = try #require(world.objects.all(.serviceExports).first)
+      export.json["metadata"]?["annotations"] = .texts([ObjectNames.affinity: affinity])
+      world.put(export, .serviceExports)
+      for _ in 0..<2 {
+        try world.settle(Self.types, after: .seconds(10))
+        try settle(slow: slow)
+      }
+      let derived = ImportPlanner.derivedName(ServiceName(namespace: "shop", name: "web"))
+      return Set(
+        world.objects.all(.endpointSlices).filter { $0.labels[ObjectNames.serviceName] == derived }
+          .flatMap { $0.json["endpoints"]?.array ?? [] }.compactMap {
+            $0["addresses"]?.array?.first?.string
+          })
+    }
+    world.export("web", "10.100.0.2", on: "node0")
+    #expect(try prefer("local") == ["10.100.0.2"])
+    #expect(try prefer("remote", slow: 1) == ["10.100.0.2"])
+    #expect(try prefer("remote") == ["10.100.9.1", "10.100.9.2"])
+  }
+
   @Test func eachGatewayHasAllMembersAndTheImportLeadsToBoth() throws {
     #expect(world.networks.keys.sorted() == Self.names)
     let target = try #require(remote.published(by: "b").first).address

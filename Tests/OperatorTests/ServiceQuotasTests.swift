@@ -88,6 +88,16 @@ import Testing
     #expect(outside(.services).isEmpty && outside(.endpointSlices).isEmpty)
   }
 
+  @Test mutating func anAddressStaysUntilItsSuccessorExists() {
+    limit("0")
+    world.wait(NameClaims.pauseMilliseconds)
+    world.remove(.resourceQuotas, "team", in: "a")
+    let actions = world.pass("a").filter { $0.id.type == .services }
+    #expect(actions.count == 4 && !actions.contains { $0.kind == .delete })
+    world.settle()
+    #expect(names.count == 4 && world.objects["a"]?.all(.services).count == 4)
+  }
+
   @Test mutating func theTeamCanSpendItsQuotaOnAName() {
     limit("2")
     world.wish("true", for: "web")

@@ -148,6 +148,8 @@ public struct ImportPlanner: Sendable {
     var families = Self.families(of: service, among: input.families)
     let addresses = Self.addresses(of: service, in: objects, home: input.home)
     let isDisplaced = input.displaced.contains(service.service)
+    // It leaves the peers' namespace only when its successor exists, which a quota may refuse.
+    let isAway = isDisplaced || (!addresses.isEmpty && objects[ObjectID(.services, derived)] == nil)
     // The server refuses a change of a Service's first family.
     if families.count == 2, addresses.first?.family == families[1] {
       families.reverse()
@@ -155,7 +157,7 @@ public struct ImportPlanner: Sendable {
     let ips = addresses.map(\.description)
     var annotations = service.annotations.filter { LabelRules.isKey($0.key) }
     // The exporter's value is replaced, because it could send a route to any Service of the namespace.
-    annotations[MCS.derivedServiceAnnotation] = ips.isEmpty || isDisplaced ? nil : derived.name
+    annotations[MCS.derivedServiceAnnotation] = ips.isEmpty || isAway ? nil : derived.name
     annotations[Self.movedKey] = isDisplaced && Self.wasInNamespace(objects[id]) ? "true" : nil
     ImportAnnotations(service, in: slice, reachability(in: slice)).write(to: &annotations)
     NameHints(signed, in: slice, cluster: input.cluster, usesGatewayPath: input.gateways != nil)
@@ -177,25 +179,38 @@ public struct ImportPlanner: Sendable {
           .services, derived, labels: labels.merging([MCS.serviceNameLabel: key.name]) { $1 },
           ["spec": Self.derivedSpec(service, families)], owner: id, precedesOwner: true))
     }
-    let endpoints = ImportedEndpoints(
-      service, in: slice, cluster: input.cluster,
-      reachability: reachability(in: slice),
-      objects, index)
-    let gateways = gateways(in: slice)
-    desired += endpoints.desired(
-      derived: service.type == .headless ? nil : derived.name, owner: id,
-      isLocalOnly: gateways != nil)
-    if let gateways, service.type == .clusterSetIP, pendingReason(service) == nil {
-      let ports = endpoints.remotePorts
-      gatewayImports[service.service] = ports
-      desired += gateways.desired(ports, of: service, in: slice.name, owner: id)
-    }
-    if isDisplaced {
-      for index in first..<desired.count where desired[index].id.key.name.hasPrefix(derived.name) {
-        desired[index] = movedHome(desired[index], of: service.service)
-      }
+    planEndpoints(of: service, in: slice, owner: id)
+    for index in first..<desired.count
+    where isAway && desired[index].id.key.name.hasPrefix(derived.name) {
+      let moved = movedHome(desired[index], of: service.service)
+      if isDisplaced { desired[index] = moved } else { desired.append(moved) }
     }
     planAlias(key, labels: labels, id, isWanted: slice.dns.clusterLocal && !slice.dns.ordinaryNames)
+  }
+
+  private mutating func planEndpoints(
+    of service: ServiceImport, in slice: SliceView, owner: ObjectID
+  ) {
+    func endpoints(_ service: ServiceImport) -> ImportedEndpoints {
+      ImportedEndpoints(
+        service, in: slice, cluster: input.cluster, reachability: reachability(in: slice), objects,
+        index)
+    }
+    let gateways = gateways(in: slice)
+    var (direct, relayed) = (service, [DesiredObject]())
+    if let gateways, service.type == .clusterSetIP, pendingReason(service) == nil {
+      let ports = endpoints(service).remotePorts
+      gatewayImports[service.service] = ports
+      relayed = gateways.desired(ports, of: service, in: slice.name, owner: owner)
+      // The cluster's own Pods keep their clients until the gateways have confirmed the ports that replace them.
+      if gateways.targets(of: ports).count < ports.count, endpoints(service).usesOwnPods {
+        direct.exports = service.exports.filter { $0.cluster == input.cluster }
+      }
+    }
+    let listed = endpoints(direct).desired(
+      derived: service.type == .headless ? nil : Self.derivedName(service.service), owner: owner,
+      isLocalOnly: gateways != nil)
+    desired += listed + relayed
   }
 
   /// Returns the derived Service or one of its EndpointSlices in the peer's namespace, labelled as a `HomeImport` is. It has

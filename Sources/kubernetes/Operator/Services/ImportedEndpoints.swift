@@ -81,6 +81,14 @@ struct ImportedEndpoints {
     }
   }
 
+  /// Whether a written EndpointSlice gives this cluster's endpoints to kube-proxy.
+  var usesOwnPods: Bool {
+    index.made(for: service.service).compactMap { objects[$0]?.labels }.contains {
+      $0[MCS.sourceClusterLabel] == cluster
+        && $0[ObjectNames.serviceName] == ImportPlanner.derivedName(service.service)
+    }
+  }
+
   // MARK: Ports
 
   /// The exports' ports that the import has under another number. `BorrowedEndpoints` finds them by name.
