@@ -27,12 +27,12 @@ import Testing
     return diagnosis.findings
   }
 
-  private func explain(_ reasons: String...) -> [Explanation.Step] {
+  private func explain(_ reasons: String..., name: String = "web.shop") -> [Explanation.Step] {
     var local = ClusterCondition(cluster: "a", zones: ["slice.local"], view: world.view)
     local.slices["blue"] = .init(lastChange: "", validity: (true, ""), membership: (true, ""))
     local.reachability["blue"] = Reachability(local: "a", reachable: ["b"])
     (local.services, local.findings) = (ClusterServices(world.objects), findings(reasons))
-    return Explanation(name: "web.shop", in: local).steps
+    return Explanation(name: name, in: local).steps
   }
 
   @Test func onlyMembersSeeTheDetailsOfAWarning() throws {
@@ -75,6 +75,15 @@ import Testing
   mutating func anIgnoredAnnotationIsReported(name: String, value: String, count: Int) {
     world.put(.serviceExports, annotations: ["starling.dev/\(name)": value])
     #expect(findings([]).map(\.code) == Array(repeating: "AnnotationIgnored", count: count))
+  }
+
+  @Test(arguments: [false, true]) mutating func explainChecksTheImportsAddress(isMissing: Bool) {
+    var imported = world.put(.serviceImports)
+    imported.json["spec"] = ["type": "ClusterSetIP", "ips": isMissing ? [] : ["10.96.0.7"]]
+    world.objects.put(imported, .serviceImports)
+    let steps = explain(name: "web.shop.svc.clusterset.local")
+    #expect(
+      steps.contains { $0.outcome == .failed && $0.detail.contains("no ClusterIP") } == isMissing)
   }
 
   @Test func explainSaysWhoGetsTheShares() {

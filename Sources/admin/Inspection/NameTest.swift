@@ -115,7 +115,8 @@ package struct NameTest {
           outcome, "\(place) reaches the service over \(result.check.uppercased())", result.detail,
           outcome == .skipped
             ? "Test it with the application's own client."
-            : "If no finding follows, check that the application listens, and that the client's namespace is in the slice."
+            : "If no finding follows, check that the application listens, and that the client's namespace is in the slice. "
+              + "A NetworkPolicy or isolation can drop the call too: run `starling doctor`."
         )
       }
     }

@@ -13,6 +13,8 @@ public struct ClusterServices: Sendable {
     public var isExcluded: Bool
     /// Whether a label of the namespace forbids a stand-in of this name.
     var isOptedOut = false
+    /// Whether the ServiceImport waits for its ClusterIP.
+    var lacksAddress = false
     /// The tool that deploys the Service.
     var tool: GitOpsTool?
 
@@ -61,6 +63,10 @@ public struct ClusterServices: Sendable {
         isExcluded: namespace?.labels[Self.spanKey] == "false")
       entry.tool = objects[ObjectID(.services, key)].flatMap(GitOpsTool.init)
       entry.isOptedOut = namespace?.labels[ObjectNames.standInWish + name.name] == "false"
+      entry.lacksAddress = MCS.versions.contains {
+        let spec = objects[ObjectID(.serviceImports.version($0), key)]?.spec
+        return spec?["type"] == "ClusterSetIP" && (spec?["ips"]?.array ?? []).isEmpty
+      }
       return entry
     }
     tool = { objects[ObjectID(.namespaces, ObjectKey(name: $0))].flatMap(GitOpsTool.init) }

@@ -65,6 +65,15 @@ extension Explanation {
       explain(service, in: slice, copy: known?.copy, local)
       if let known { explainPaths(to: known, local) }
     }
+    if !hasFailed, labels.joined(separator: ".") == service.clustersetName,
+      local.services?.entry(service).lacksAddress == true
+    {
+      add(
+        .failed, "the import has an address", "the ServiceImport has no ClusterIP",
+        fix:
+          "Its conditions say why: kubectl -n \(service.namespace) describe serviceimport \(service.name)"
+      )
+    }
     if known == nil, !hasFailed {
       add(
         .failed, title, "it is in no zone of this ClusterSet",

@@ -79,7 +79,8 @@ extension Explanation {
     case .missing where slice.dns.ordinaryNames || slice.dns.clusterLocal:
       add(
         .failed, title, "the peer has not created the Service \(service)",
-        fix: "It may leave the name to its owner: see docs/ordinary-names.md, and "
+        fix:
+          "It may leave the name to its owner, or spare a quota: see docs/ordinary-names.md, and "
           + "kubectl -n \(service.namespace) describe serviceimport \(service.name)")
     case .missing: add(.failed, title, "this cluster has no Service \(service)", fix: turnOn)
     case .own where !slice.dns.ordinaryNames:

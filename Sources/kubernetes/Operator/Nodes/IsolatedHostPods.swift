@@ -36,7 +36,7 @@ struct IsolatedHostPods {
         object, .slices, isWarning: true, reason: "HostNetworkIsolated",
         note:
           "Pod \($0.key) has hostNetwork, so isolation drops its traffic with Pods on other nodes. "
-          + "Admit the nodes in an ingress rule of a NetworkPolicy. If the Pod does not need the slice, "
+          + "Admit the nodes' addresses with an ipBlock in a NetworkPolicy's ingress. If the Pod does not need the slice, "
           + "give its template the label \(ObjectNames.optOut)=true")
     }
   }

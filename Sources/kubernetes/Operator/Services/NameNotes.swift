@@ -15,7 +15,7 @@ struct NameNotes {
     guard let have = input.have else { return }
     let helm = "with Helm pass --take-ownership"
     let create =
-      "To create or restore your own Service, or let an operator do so, first run: \(command(false))"
+      "To create or restore your own Service, or let an operator do so, wait a moment after you run: \(command(false))"
     if have.isStandIn {
       let variables =
         have.isHeadless
@@ -49,7 +49,9 @@ struct NameNotes {
   mutating func lacksQuota() {
     withheld(
       "the rest of the namespace's quota of Services is kept for your own",
-      cure: "Raise the ResourceQuota, or spend it on this name with `\(command(true))`")
+      cure:
+        "Raise the ResourceQuota by two for each such name, or spend two free places on this one with `\(command(true))`"
+    )
   }
 
   mutating func lacksAddress(source: String) {
@@ -124,7 +126,7 @@ struct NameNotes {
     add(
       "QuotaSpared",
       "the Service \(ImportPlanner.derivedName(input.name)) is in \(input.planning.home), to spare this "
-        + "namespace's quota. If an Ingress or a route needs it here, run `\(command(true))`"
+        + "namespace's quota. If an Ingress or a route needs it here, free a place and run `\(command(true))`"
         + (hasMoved ? accept : ""), isWarning: hasMoved)
   }
 
