@@ -25,9 +25,12 @@ def test_uninstall_leaves_nothing_in_the_clusters_or_on_the_nodes(pair, before_i
         kubectl(context, "delete", "serviceexports", "--all", "-A")
         kubectl(context, "create", "clusterrolebinding", "ours", "--clusterrole=starling-spread",
                 f"--serviceaccount={HOME}:starling")
+        kubectl(context, "create", "service", "clusterip", "lookalike", "--tcp=80")
+        kubectl(context, "label", "service/lookalike", "app.kubernetes.io/managed-by=starling")
         assert starling("uninstall", "--context", context, "--yes") == 0
         assert "apply again after a new install: ours\n" in capfd.readouterr().err
-        kubectl(context, "delete", "clusterrolebinding", "ours")
+        kubectl(context, "delete", "clusterrolebinding/ours", "service/lookalike")
+        kubectl(context, "delete", "endpoints,endpointslices", "-l", "app=lookalike", "--ignore-not-found")
         assert traces.in_cluster(context) == before_install.clusters[context]
     for node in before_install.nodes:
         assert before_install.changes(node) == set()
