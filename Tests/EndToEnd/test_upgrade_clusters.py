@@ -74,7 +74,7 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
         eventually(lambda peers=peers: members() == ["alive"] * peers, 60, f"the older cluster sees {peers} peers", 1)
         eventually(lambda runs=runs: release() == (runs, runs == newer), 60, f"the older cluster sees {runs}", 1)
         if step:
-            # A grant may name this key, and there is no other copy.
+            # The rollback keeps this Secret, because it holds the only copy of the cluster's signing key.
             assert objects() == before | {"secret/starling-signer"}
     eventually(lambda: not has_plugin(), 60, "the plugin is gone, since no slice has overlay pod", 1)
     assert installed.starling("upgrade", "--context", bare[1]) == 0

@@ -34,7 +34,7 @@ class Call:
     """`moved` if a session has changed its Pod."""
     repeats: int
     port: int
-    """The client's own."""
+    """The source port."""
 
     @property
     def place(self) -> str:
@@ -72,7 +72,7 @@ class Calls:
 
     def __init__(self, commands: Mapping[str, Sequence[str]], modes: Sequence[str],
                  failures: list[Call] | None = None) -> None:
-        """`failures` are those of these clients so far, and get the new ones."""
+        """`failures` lists these clients' earlier failed calls. `stop` appends the new ones."""
         self._commands, self._modes = commands, modes
         self._failures = [] if failures is None else failures
         self._running: list[tuple[subprocess.Popen[str], threading.Thread]] = []

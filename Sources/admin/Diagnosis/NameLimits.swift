@@ -35,7 +35,7 @@ struct NameLimits {
     }
   }
 
-  /// A slice of all namespaces also has the names of those that take no part here.
+  /// A slice that lists `"*"` also owns the names in unlabelled namespaces, which hides other slices' services there.
   private var hiddenNames: [Finding] {
     guard case let slices = slices, slices.count > 1,
       let labels = view.clusters[cluster]?.namespaces?.slices

@@ -148,7 +148,7 @@ public struct ImportPlanner: Sendable {
     var families = Self.families(of: service, among: input.families)
     let addresses = Self.addresses(of: service, in: objects, home: input.home)
     let isDisplaced = input.displaced.contains(service.service)
-    // It leaves the peers' namespace only when its successor exists, which a quota may refuse.
+    // The Service in the peers' namespace stays until its replacement exists, because a quota may refuse that.
     let isAway = isDisplaced || (!addresses.isEmpty && objects[ObjectID(.services, derived)] == nil)
     // The server refuses a change of a Service's first family.
     if families.count == 2, addresses.first?.family == families[1] {
