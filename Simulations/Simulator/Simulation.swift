@@ -19,6 +19,8 @@ public final class Simulation {
   }
   /// How long a write to a disk takes to become durable.
   public var diskDelay: Duration = .milliseconds(1)
+  /// How far all wall clocks have advanced without an event, so that days cost no computing.
+  var skipped = Duration.zero
   /// Wall clock at instant zero.
   public static let epochMilliseconds: UInt64 = 1_750_000_000_000
 
@@ -159,7 +161,7 @@ public final class Simulation {
 
   /// True time of day.
   public var wallMilliseconds: UInt64 {
-    Self.epochMilliseconds + UInt64(max(0, now.nanoseconds)) / 1_000_000
+    Self.epochMilliseconds + UInt64(max(0, (now + skipped).nanoseconds)) / 1_000_000
   }
 
   /// Returns the time on a machine's clocks.
@@ -169,7 +171,7 @@ public final class Simulation {
       nanoseconds += Int64(Double(nanoseconds) * machine.clockDrift)
       nanoseconds += machine.clockOffset.nanoseconds
     }
-    let wall = Int64(Self.epochMilliseconds) + nanoseconds / 1_000_000
+    let wall = Int64(Self.epochMilliseconds) + (nanoseconds + skipped.nanoseconds) / 1_000_000
     return Now(instant: now, wallMilliseconds: UInt64(max(1, wall)))
   }
 

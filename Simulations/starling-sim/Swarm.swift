@@ -20,6 +20,7 @@ struct Swarm: ParsableCommand {
   var traffic = false
   @Flag(help: "Runs only the clusters with a spread, for every seed.") var spread = false
   @Flag(help: "Runs only the clusters with twins, for every seed.") var twins = false
+  @Flag(help: "Runs only the clusters with lasting faults, for every seed.") var lasting = false
   @Option(help: "An open fault that each seed has to show.") var expect: [OpenFault] = []
   @Flag(help: "Prints one JSON object.") var json = false
 
@@ -70,6 +71,7 @@ struct Swarm: ParsableCommand {
 
   private func outcome(of seed: UInt64) -> Rehearsal.Outcome {
     if spread { return SpreadRehearsal(SpreadPlan(seed: seed)).run() }
+    if lasting { return LastingRehearsal(LastingPlan(seed: seed)).run() }
     if twins { return TrafficRehearsal(.withTwins(seed: seed)).run() }
     return traffic ? TrafficRehearsal.outcome(of: seed) : Rehearsal.outcome(of: seed)
   }
@@ -135,16 +137,22 @@ struct Replay: ParsableCommand {
   @Argument var seed: UInt64
   @Flag(help: "Runs only the clusters with a spread, as `swarm --spread` does.") var spread = false
   @Flag(help: "Runs only the clusters with twins, as `swarm --twins` does.") var twins = false
+  @Flag(help: "Runs only the clusters with lasting faults, as `swarm --lasting` does.")
+  var lasting = false
 
   func run() throws {
-    if spread || twins {
-      let outcome = spread ? explain(SpreadPlan(seed: seed)) : explain(.withTwins(seed: seed))
+    if spread || twins || lasting {
+      let outcome =
+        spread
+        ? explain(SpreadPlan(seed: seed))
+        : lasting ? explain(LastingPlan(seed: seed)) : explain(.withTwins(seed: seed))
       if !outcome.violations.isEmpty { throw ExitCode.failure }
       return
     }
     let plan = Plan(seed: seed)
     show(plan)
     if SpreadPlan.isRun(for: seed) { explain(SpreadPlan(seed: seed)) }
+    if LastingPlan.isRun(for: seed) { explain(LastingPlan(seed: seed)) }
     if let traffic = TrafficPlan.ofSwarm(seed: seed) { explain(traffic) }
     let outcome = Rehearsal.outcome(of: seed)
     for violation in outcome.violations { print("violation \(violation)") }
@@ -159,9 +167,23 @@ struct Shrink: ParsableCommand {
 
   @Argument var seed: UInt64
   @Flag(help: "Runs only the clusters with twins, as `swarm --twins` does.") var twins = false
+  @Flag(help: "Runs only the clusters with lasting faults, as `swarm --lasting` does.")
+  var lasting = false
 
   func run() throws {
     var plan = Plan(seed: seed)
+    var faults = LastingPlan(seed: seed)
+    if lasting || (!twins && LastingPlan.isRun(for: seed)),
+      let violation = LastingRehearsal(faults).run().violations.first
+    {
+      faults.steps = Shrinking.shrink(faults.steps) { [faults] steps in
+        var candidate = faults
+        candidate.steps = steps
+        return repeats(violation, in: LastingRehearsal(candidate).run())
+      }
+      return print("violation \(explain(faults).violations.first ?? violation)")
+    }
+    guard !lasting else { return print("seed \(seed) does not fail") }
     let traffic = twins ? TrafficPlan.withTwins(seed: seed) : TrafficPlan.ofSwarm(seed: seed)
     if !twins, let violation = Rehearsal(plan).run().violations.first {
       plan.steps = Shrinking.shrink(plan.steps) { [plan] steps in
@@ -214,6 +236,19 @@ private func explain(_ plan: TrafficPlan) -> Rehearsal.Outcome {
   guard !outcome.violations.isEmpty else { return outcome }
   print("events before the violation:")
   for event in rehearsal.recentEvents + outcome.violations { print("  \(event)") }
+  return outcome
+}
+
+/// Prints a plan and, if it fails, its events.
+@discardableResult
+private func explain(_ plan: LastingPlan) -> Rehearsal.Outcome {
+  print("lasting faults of seed \(plan.seed): \(plan.summary)")
+  for step in plan.steps { print("  \(step)") }
+  let rehearsal = LastingRehearsal(plan, keepsEvents: true)
+  let outcome = rehearsal.run()
+  guard !outcome.violations.isEmpty else { return outcome }
+  print("events before the violation:")
+  for event in rehearsal.events + outcome.violations { print("  \(event)") }
   return outcome
 }
 

@@ -30,6 +30,13 @@ final class ToyGatewayCodec: Sendable {
 
   static func publicKey(_ key: [UInt8]) -> [UInt8] { key.map { ~$0 } }
 
+  /// Returns `nil` for a host's certificate, which its running peer keeps current.
+  static func expiry(of leaf: TunnelIdentity) -> UInt64? {
+    String(decoding: leaf.certificate, as: UTF8.self).split(separator: " ").last.flatMap {
+      UInt64($0)
+    }
+  }
+
   static func issue(_ request: CertificateRequest, now: Now) -> TunnelIdentity {
     let issuer = String(decoding: request.authority, as: UTF8.self)
     let expires = now.wallMilliseconds + UInt64(request.lifetime.milliseconds)

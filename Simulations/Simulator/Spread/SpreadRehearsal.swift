@@ -90,7 +90,7 @@ public final class SpreadRehearsal {
     let configurations = plan.clusters.indices.map {
       set.addCluster(UInt64($0 + 1), peers: plan.clusters[$0].peers, seed: plan.seed)
     }
-    let tunnels = Tunnels()
+    let tunnels = Tunnels(simulation)
     simulation.observers = [Listener(self)]
     for (index, wanted) in plan.clusters.enumerated() {
       let peers = configurations[index].map { given in

@@ -55,28 +55,28 @@ public final class Rehearsal {
   }
 
   /// Runs a fleet and, for one seed of four each, a pair of gateways, two with relays between them, and clusters with
-  /// traffic, with twins or with a spread.
+  /// traffic, with twins, with a spread or with lasting faults.
   public static func outcome(of seed: UInt64) -> Outcome {
     var outcome = Rehearsal(Plan(seed: seed)).run()
     if seed.isMultiple(of: 4) {
       var tunnel = TunnelRehearsal(seed: seed)
       outcome.violations += tunnel.run()
-    } else {
-      if seed % 4 == 2 {
-        var relays = RelayRehearsal(seed: seed)
-        outcome.violations += relays.run()
-      }
-      let clusters =
-        TrafficPlan.ofSwarm(seed: seed).map { TrafficRehearsal($0).run() }
-        ?? SpreadRehearsal(SpreadPlan(seed: seed)).run()
-      outcome.openFaults = clusters.openFaults
-      var trace = TraceHash()
-      for part in [outcome, clusters] { trace.add(UInt64(part.traceHash, radix: 16) ?? 0) }
-      outcome.traceHash = trace.text
-      outcome.violations += clusters.violations
-      outcome.simulatedSeconds += clusters.simulatedSeconds
-      outcome.events += clusters.events
+    } else if seed % 4 == 2 {
+      var relays = RelayRehearsal(seed: seed)
+      outcome.violations += relays.run()
     }
+    let clusters =
+      LastingPlan.isRun(for: seed)
+      ? LastingRehearsal(LastingPlan(seed: seed)).run()
+      : TrafficPlan.ofSwarm(seed: seed).map { TrafficRehearsal($0).run() }
+        ?? SpreadRehearsal(SpreadPlan(seed: seed)).run()
+    outcome.openFaults = clusters.openFaults
+    var trace = TraceHash()
+    for part in [outcome, clusters] { trace.add(UInt64(part.traceHash, radix: 16) ?? 0) }
+    outcome.traceHash = trace.text
+    outcome.violations += clusters.violations
+    outcome.simulatedSeconds += clusters.simulatedSeconds
+    outcome.events += clusters.events
     return outcome
   }
 

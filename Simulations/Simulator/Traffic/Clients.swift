@@ -10,6 +10,8 @@ final class Clients {
   private var answers: [Int: [TrafficPlan.Service: (addresses: [IPAddress], ttl: Duration)]] = [:]
   /// The addresses of earlier answers, with the time at which the last cache drops them.
   private var cached: [TrafficPlan.Service: [IPAddress: Instant]] = [:]
+  /// The machines whose name server cannot be reached.
+  private var lost: Set<Int> = []
 
   /// The first and the latest time of the nodes' last stretch of lag.
   private var lag = (start: Instant.zero, end: Instant.zero)
@@ -35,9 +37,15 @@ final class Clients {
     lag = (site.now - lag.end > .milliseconds(300) ? site.now : lag.start, site.now)
   }
 
+  /// Stops asking a peer's name server.
+  func lose(_ machine: Int) {
+    namesChanged(nil, at: machine)
+    lost.insert(machine)
+  }
+
   /// Follows the table of a peer's name server; `nil` if the name server has stopped.
   func namesChanged(_ table: NamingTable?, at machine: Int) {
-    for service in TrafficPlan.Service.allCases {
+    for service in TrafficPlan.Service.allCases where !lost.contains(machine) {
       let reply = table?.reply(for: service.name, client: site.clientAddress(node: 0))
       let new = reply.map {
         (addresses: $0.addresses.sorted(), ttl: Duration.seconds($0.answers.first?.ttl ?? 0))
@@ -55,19 +63,24 @@ final class Clients {
   }
 
   /// Returns the reason why a request for a service can fail now; `nil` if every request reaches a serving Pod.
-  func failure(calling service: TrafficPlan.Service, among clusters: [any TrafficCluster])
-    -> String?
-  {
+  ///
+  /// - Parameter mayFail: true for an endpoint whose failure does not count. It gets `nil` for the lack of any endpoint.
+  func failure(
+    calling service: TrafficPlan.Service, among clusters: [any TrafficCluster],
+    mayFail: (IPAddress?) -> Bool = { _ in false }
+  ) -> String? {
     let current = answers.values.compactMap { $0[service]?.addresses }
-    if current.contains(where: \.isEmpty) { return Self.noAddress }
+    if current.contains(where: \.isEmpty), !mayFail(nil) { return Self.noAddress }
     let now = site.now
     let earlier = (cached[service] ?? [:]).filter { now < $0.value }
     cached[service] = earlier
     for address in Set(earlier.keys).union(current.joined()).sorted() {
       for node in cluster.rules.indices {
         let backends = cluster.backends(of: address, on: node)
-        if backends.isEmpty { return "kube-proxy of node-\(node) has no endpoint for \(address)" }
-        for backend in backends {
+        if backends.isEmpty, !mayFail(nil) {
+          return "kube-proxy of node-\(node) has no endpoint for \(address)"
+        }
+        for backend in backends where !mayFail(backend) {
           guard let reason = failure(from: node, to: backend, service, clusters) else { continue }
           return "node-\(node) sends it to \(backend), but \(reason)"
         }

@@ -21,7 +21,8 @@ public final class TrafficRehearsal {
   /// The time until which the run waits for a peer that returns.
   var lastReturn = Instant.zero
   private(set) var set = SimulatedClusterSet()
-  private let log: EventLog
+  let log: EventLog
+  let tunnels: Tunnels
   private var twinRules: [TwinRule] = []
   /// The clusters that gossip does not reach, once for each cut.
   private var isolated: [Int] = []
@@ -35,6 +36,7 @@ public final class TrafficRehearsal {
   public init(_ plan: TrafficPlan, keepsEvents: Bool = false) {
     self.plan = plan
     simulation = Simulation(seed: plan.seed)
+    tunnels = Tunnels(simulation)
     expectations = Expectations(grace: plan.grace)
     log = EventLog(isKept: keepsEvents)
     revision = SliceRevision(
@@ -51,17 +53,24 @@ public final class TrafficRehearsal {
   }
 
   /// The events of the last 15 s of the run.
-  public var recentEvents: [String] {
-    log.events.filter { simulation.now - $0.at < .seconds(15) }.map {
+  public var recentEvents: [String] { events(since: simulation.now + .seconds(-15)) }
+
+  func events(since start: Instant) -> [String] {
+    log.events.filter { $0.at >= start }.map {
       "\(Int(($0.at - .zero).milliseconds)) ms: \($0.text)"
     }
   }
 
-  public func run() -> Rehearsal.Outcome {
+  /// Starts the clusters, and lets the admin create the slice.
+  func begin() {
     createClusters()
     simulation.schedule(at: .zero + TrafficPlan.sliceCreation) { [unowned self] _ in
       apply(revision)
     }
+  }
+
+  public func run() -> Rehearsal.Outcome {
+    begin()
     for step in plan.steps {
       simulation.schedule(at: .zero + step.at) { [unowned self] _ in
         log.record("step \(step)", at: simulation.now)
@@ -80,7 +89,11 @@ public final class TrafficRehearsal {
     }
     if invariants.violations.isEmpty { invariants.checkEnd() }
     if invariants.violations.isEmpty, let index = plan.abandoned { abandon(index) }
-    return Rehearsal.Outcome(
+    return outcome
+  }
+
+  var outcome: Rehearsal.Outcome {
+    Rehearsal.Outcome(
       violations: invariants.violations, traceHash: simulation.trace.text,
       simulatedSeconds: (simulation.now - .zero).milliseconds / 1_000,
       events: simulation.eventCount,
@@ -91,7 +104,6 @@ public final class TrafficRehearsal {
     let configurations = plan.clusters.indices.map {
       set.addCluster(UInt64($0 + 1), peers: plan.clusters[$0].peers, seed: plan.seed)
     }
-    let tunnels = Tunnels()
     simulation.observers = [invariants]
     for (index, wanted) in plan.clusters.enumerated() {
       let peers = configurations[index].map { given in
@@ -138,7 +150,7 @@ public final class TrafficRehearsal {
 
   // MARK: Steps
 
-  private func perform(_ action: TrafficPlan.Action) {
+  func perform(_ action: TrafficPlan.Action) {
     var next = revision
     switch action {
     case .rollOut(let index, let service, let delay):
@@ -212,7 +224,7 @@ public final class TrafficRehearsal {
     }
   }
 
-  private func kubernetes(_ index: Int) -> KubernetesCluster? {
+  func kubernetes(_ index: Int) -> KubernetesCluster? {
     clusters[index] as? KubernetesCluster
   }
 

@@ -8,6 +8,8 @@ final class TunnelEnd {
   let replica: String
   fileprivate(set) var plan = GatewayPlan()
   fileprivate var publicKey: [UInt8] = []
+  /// The end of the plan's certificates, in milliseconds since 1970.
+  fileprivate var expiry = UInt64.max
   /// Called when the state of any tunnel may have changed.
   var onChange: () -> Void = {}
 
@@ -16,16 +18,30 @@ final class TunnelEnd {
     self.replica = replica
   }
 
-  fileprivate func accepts(_ other: TunnelEnd) -> Bool {
-    !plan.slices.isEmpty && plan.peers.contains { $0.staticKey == other.publicKey }
+  fileprivate func accepts(_ other: TunnelEnd, at now: UInt64) -> Bool {
+    !plan.slices.isEmpty && now < other.expiry
+      && plan.peers.contains { $0.staticKey == other.publicKey }
   }
 }
 
-/// The tunnels between all gateways. A tunnel answers while the plans of both ends have the other end's key.
-/// `TunnelRehearsal` simulates the protocol.
+/// The tunnels between all gateways. A tunnel answers while the plans of both ends have the other end's key, and
+/// neither certificate has expired. `TunnelRehearsal` simulates the protocol.
 final class Tunnels {
   let codec = ToyGatewayCodec().codec
+  private unowned let simulation: Simulation
   private var ends: [TunnelEnd] = []
+  /// The clusters that no packet reaches.
+  private var severed: Set<String> = []
+
+  init(_ simulation: Simulation) { self.simulation = simulation }
+
+  /// Lets all gateways look at their tunnels.
+  func changed() { for end in ends { end.onChange() } }
+
+  func sever(_ cluster: String) {
+    severed.insert(cluster)
+    changed()
+  }
 
   func ends(of cluster: String) -> [TunnelEnd] { ends.filter { $0.cluster == cluster } }
 
@@ -33,17 +49,22 @@ final class Tunnels {
 
   func remove(_ end: TunnelEnd) {
     ends.removeAll { $0 === end }
-    for other in ends { other.onChange() }
+    changed()
   }
 
   /// Makes a gateway run a plan with a private static key.
   func run(_ plan: GatewayPlan, key: [UInt8], at end: TunnelEnd) {
     (end.plan, end.publicKey) = (plan, ToyGatewayCodec.publicKey(key))
-    for other in ends { other.onChange() }
+    end.expiry = plan.slices.compactMap { ToyGatewayCodec.expiry(of: $0.identity) }.min() ?? .max
+    changed()
   }
 
   func answers(_ tunnel: TunnelPeerConfig, at end: TunnelEnd) -> Bool {
-    ends.contains { $0.publicKey == tunnel.staticKey && $0.accepts(end) && end.accepts($0) }
+    let now = simulation.wallMilliseconds
+    return !severed.contains(end.cluster) && !severed.contains(tunnel.cluster)
+      && ends.contains {
+        $0.publicKey == tunnel.staticKey && $0.accepts(end, at: now) && end.accepts($0, at: now)
+      }
   }
 
   /// Returns the tunnels of a cluster's gateways that answer.
