@@ -50,7 +50,7 @@ private struct Sibling {
   @Test func namesAndBitsStay() {
     let released = [
       "sponsoredTokens", "findings", "accessRules", "exportRules", "trafficPolicies", "dualStack",
-      "ordinaryNames", "spreads", "sliceDeclarations", "followReplicas",
+      "ordinaryNames", "spreads", "sliceDeclarations", "followReplicas", "rotationGrace",
     ]
     #expect(released.indices.compactMap { Ability(rawValue: $0)?.name } == released)
     #expect(Ability.allCases.count <= 63)
@@ -117,6 +117,16 @@ private struct Sibling {
     manifest.traffic.followsReplicas = true
     let plan = try SlicePlan(applying: manifest, to: world.table)
     #expect(plan.notes == ["b runs release 0.3.0, which ignores traffic.followReplicas"])
+  }
+
+  @Test func thePlanNamesMembersThatIgnoreAChosenGrace() throws {
+    var world = World()
+    world.set("cluster/b/info", Sibling(0, "0.2.0").own.value)
+    var manifest = slice(members: [member("a"), member("b")])
+    #expect(try SlicePlan(applying: manifest, to: world.table).notes == [])
+    manifest.rotation.grace = .seconds(30 * 86_400)
+    let plan = try SlicePlan(applying: manifest, to: world.table)
+    #expect(plan.notes == ["b runs release 0.2.0, which ignores rotation.grace"])
   }
 
   @Test func thePlanNamesMembersThatMayIgnoreASetting() throws {

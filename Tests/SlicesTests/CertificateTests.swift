@@ -1,3 +1,4 @@
+import Base
 import Testing
 
 @testable import Slices
@@ -42,11 +43,63 @@ import Testing
   }
 
   @Test func aLongerIntervalDoesNotOutliveTheLeaf() {
-    let long = SliceRotation(interval: .seconds(86_400), overlap: .seconds(600))
+    let long = SliceRotation(interval: .seconds(43_200), overlap: .seconds(600))
     let plan = CertificateReconciler.plan(
       wanted: ["blue": long], replicas: ["0"], observed: [leaf()], now: Self.start + 1_000)
     #expect(plan.actions.isEmpty)
     #expect(plan.nextMilliseconds == Self.start + 3_600_000)
+  }
+
+  private func read(_ fields: Value) throws -> SliceRotation { try SliceRotation.read(fields) }
+
+  /// Returns the lifetime in minutes of the leaf that replaces one of `minutes` a second after it was issued.
+  private func replacement(ofMinutes minutes: UInt64, _ rotation: SliceRotation) -> Int64? {
+    var old = leaf()
+    old.expiresMilliseconds = Self.start + minutes * 60_000
+    let plan = CertificateReconciler.plan(
+      wanted: ["blue": rotation], replicas: ["0"], observed: [old], now: Self.start + 1_000)
+    guard case .issue(_, _, let lifetime)? = plan.actions.first else { return nil }
+    return lifetime / 60_000
+  }
+
+  @Test(arguments: [[:], ["interval": "24h"], ["interval": "1d", "overlap": "10s"]] as [Value])
+  func aWeekIsLeftWhenTheDefaultIntervalIsOver(fields: Value) throws {
+    let rotation = try read(fields)
+    let plan = CertificateReconciler.plan(
+      wanted: ["blue": rotation], replicas: ["0"], observed: [], now: Self.start)
+    #expect(plan.nextMilliseconds == Self.start + 86_400_000)
+    #expect(
+      plan.actions == [
+        .issue(
+          slice: "blue", replica: "0",
+          lifetimeMilliseconds: 8 * 86_400_000 + rotation.overlap.milliseconds)
+      ])
+  }
+
+  @Test func anotherIntervalHasNoGraceUnlessItNamesOne() throws {
+    #expect(try read(["interval": "12h"]).lifetimeMilliseconds == 730 * 60_000)
+    #expect(try read(["interval": "12h", "grace": "1h"]).lifetimeMilliseconds == 790 * 60_000)
+    #expect(try read(["grace": "0s"]).lifetimeMilliseconds == 1_450 * 60_000)
+    #expect(throws: ManifestError.self) { try read(["grace": "91d"]) }
+  }
+
+  @Test(
+    arguments: [
+      [:], ["grace": "0s"], ["interval": "12h"], ["interval": "12h", "grace": "168h"],
+    ] as [Value])
+  func aRegisterHasTheGraceOnlyIfItIsNotTheDefault(fields: Value) throws {
+    let rotation = try read(fields)
+    #expect(rotation.value() == fields)
+    #expect(try read(rotation.value(withDefaults: true)) == rotation)
+  }
+
+  @Test func aLeafWithAnotherGraceIsReplacedAtOnce() {
+    let (day, week): (UInt64, UInt64) = (1_450, 10_080)
+    #expect(replacement(ofMinutes: day + week, SliceRotation()) == nil)
+    // As earlier releases issue it.
+    #expect(replacement(ofMinutes: day, SliceRotation()) == Int64(day + week))
+    #expect(replacement(ofMinutes: day + week, SliceRotation(grace: .seconds(3_600))) == 1_510)
+    #expect(replacement(ofMinutes: 70, Self.rotation) == nil)
   }
 
   @Test func whatIsNoLongerServedIsForgotten() {

@@ -16,6 +16,7 @@ public enum Ability: Int, CaseIterable, Sendable {
   /// It publishes which Slice objects it has, and deletes no slice that others declare.
   case sliceDeclarations
   case followReplicas
+  case rotationGrace
 
   public var name: String { "\(self)" }
 }

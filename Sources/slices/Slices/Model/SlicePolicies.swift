@@ -73,60 +73,6 @@ extension SliceIsolation: SliceSection {
   }
 }
 
-/// The section `slice/<s>/rotation`: how often gateways take a new leaf certificate.
-public struct SliceRotation: Hashable, Sendable {
-  /// The rotation interval: 10 min to 90 days, default 24 h.
-  public var interval: TimeSpan
-  /// How long old and new session stand side by side: 10 s up to half the interval, default 10 min.
-  public var overlap: TimeSpan
-
-  public static let defaultInterval = TimeSpan.seconds(24 * 3600)
-  public static let defaultOverlap = TimeSpan.seconds(600)
-  static let intervals = TimeSpan.seconds(600)...TimeSpan.seconds(90 * 24 * 3600)
-  static let minimumOverlap = TimeSpan.seconds(10)
-
-  public init(interval: TimeSpan = defaultInterval, overlap: TimeSpan = defaultOverlap) {
-    self.interval = interval
-    self.overlap = overlap
-  }
-
-  /// Returns the time when a leaf issued at `issuedMilliseconds` has to be replaced, in milliseconds since 1970. A
-  /// changed interval moves this time, also for leaves that exist.
-  public func due(issuedMilliseconds: UInt64) -> UInt64 {
-    issuedMilliseconds &+ UInt64(clamping: interval.milliseconds)
-  }
-}
-
-extension SliceRotation: SliceSection {
-  init(reading reader: inout FieldReader) {
-    interval =
-      reader.duration("interval") ?? Self.defaultInterval
-    if !Self.intervals.contains(interval) {
-      reader.report(
-        "interval", "\(interval) is out of range",
-        allowed: "\(Self.intervals.lowerBound) to \(Self.intervals.upperBound) (90 days)")
-      interval = Self.defaultInterval
-    }
-    let longest = TimeSpan(milliseconds: interval.milliseconds / 2)
-    overlap =
-      reader.duration("overlap")
-      ?? min(Self.defaultOverlap, longest)
-    if overlap < Self.minimumOverlap || overlap > longest {
-      reader.report(
-        "overlap", "\(overlap) is out of range",
-        allowed: "\(Self.minimumOverlap) to half the interval, \(longest)")
-      overlap = min(Self.defaultOverlap, longest)
-    }
-  }
-
-  func write(_ writer: inout FieldWriter) {
-    writer.put("interval", interval, default: Self.defaultInterval) { .string("\($0)") }
-    let standard = min(
-      Self.defaultOverlap, TimeSpan(milliseconds: interval.milliseconds / 2))
-    writer.put("overlap", overlap, default: standard) { .string("\($0)") }
-  }
-}
-
 /// The section `slice/<s>/qos`; a slice without it is not shaped.
 public struct SliceQoS: Hashable, Sendable {
   /// Bandwidth limit of the slice at each gateway. 0, the default: no limit.

@@ -22,7 +22,7 @@ public enum CertificateReconciler {
   }
 
   public enum Action: Hashable, Sendable {
-    /// Valid for as long as it is used, and for the overlap in which the one after it takes over.
+    /// Issues a leaf that is valid for the slice's interval, overlap and grace.
     case issue(slice: String, replica: String, lifetimeMilliseconds: Int64)
     /// The slice is no longer served.
     case forget(slice: String, replica: String)
@@ -57,7 +57,7 @@ public enum CertificateReconciler {
         if let leaf = known[[slice, replica]], isGood(leaf, rotation, milliseconds) {
           next = due(leaf, rotation)
         } else {
-          let lifetime = rotation.interval.milliseconds + rotation.overlap.milliseconds
+          let lifetime = rotation.lifetimeMilliseconds
           plan.actions.append(
             .issue(slice: slice, replica: replica, lifetimeMilliseconds: lifetime))
         }
@@ -67,17 +67,27 @@ public enum CertificateReconciler {
     return plan
   }
 
-  /// By the slice's interval, and never later than the leaf lasts: a longer interval does not make an
-  /// old leaf last longer.
+  /// Returns true if a leaf was issued by a clock that was ahead of `now`. Other gateways may refuse such a leaf.
+  public static func isFromFuture(issuedMilliseconds: UInt64, now: UInt64) -> Bool {
+    issuedMilliseconds > now &+ toleranceMilliseconds
+  }
+
+  /// Covers the clocks of two leaders, and that X.509 has whole seconds.
+  private static let toleranceMilliseconds: UInt64 = 60_000
+
+  /// A leaf is due after the slice's interval, or as soon as less than the overlap and the grace is left of it. So a leaf
+  /// with a shorter grace, as earlier releases issue them, is due at once.
   private static func due(_ leaf: Leaf, _ rotation: SliceRotation) -> UInt64 {
-    let overlap = UInt64(clamping: rotation.overlap.milliseconds)
-    let last = leaf.expiresMilliseconds > overlap ? leaf.expiresMilliseconds - overlap : 0
+    let margin = UInt64(clamping: rotation.marginMilliseconds)
+    let last = leaf.expiresMilliseconds > margin ? leaf.expiresMilliseconds - margin : 0
     return min(rotation.due(issuedMilliseconds: leaf.issuedMilliseconds), last)
   }
 
-  /// A leaf from the future was made by a clock that was wrong: others may refuse it.
+  /// A leaf that lasts longer than the slice now allows is replaced too.
   private static func isGood(_ leaf: Leaf, _ rotation: SliceRotation, _ now: UInt64) -> Bool {
-    let tolerance: UInt64 = 60_000
-    return due(leaf, rotation) > now && leaf.issuedMilliseconds <= now &+ tolerance
+    let longest = UInt64(clamping: rotation.lifetimeMilliseconds) + toleranceMilliseconds
+    return due(leaf, rotation) > now
+      && leaf.expiresMilliseconds <= leaf.issuedMilliseconds &+ longest
+      && !isFromFuture(issuedMilliseconds: leaf.issuedMilliseconds, now: now)
   }
 }
