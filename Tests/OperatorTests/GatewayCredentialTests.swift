@@ -2,6 +2,7 @@ import Base
 import Controller
 import Kubernetes
 import Operator
+import Replication
 import Slices
 import Synchronization
 import Testing
@@ -131,6 +132,37 @@ import Tunnel
     _ = try pass()
     #expect(stored?.staticKey == key && stored != before)
     #expect(world.last.report.nextRenewal.map { $0 > due } == true)
+  }
+
+  /// Runs a pass and answers its requests. Returns the days for which the Secret's certificate is then valid.
+  private mutating func renew() throws -> ClosedRange<Int64> {
+    issue(try pass(after: .seconds(10)).certificates)
+    _ = try pass()
+    let leaf = try #require(stored?.plan.slices.first).identity
+    let days = [leaf.certificate, leaf.privateKey].map {
+      ((Int64(String(decoding: $0, as: UTF8.self)) ?? 0) - Int64(world.now.wallMilliseconds)
+        + 60_000)
+        / 86_400_000
+    }
+    return days[0]...days[1]
+  }
+
+  @Test mutating func aCertificateOfAClockThatWasAheadLeavesTheSecret() throws {
+    try provide()
+    let (year, first): (UInt64, _) = (365 * 86_400_000, stored)
+    world.now.wallMilliseconds += year
+    #expect(try renew() == 0...8)
+    #expect(stored != first)
+    world.now.wallMilliseconds -= year
+    #expect(try renew() == 0...8)
+  }
+
+  @Test mutating func aChangedGraceReplacesTheCertificate() throws {
+    try provide()
+    for (grace, days) in [("0s", 1), ("720h", 31), ("48h", 3)] as [(String, Int64)] {
+      world.apply([RegisterWrite(path: "slice/bench/rotation", value: ["grace": .string(grace)])])
+      #expect(try renew() == 0...days)
+    }
   }
 
   @Test mutating func aFollowerAsksForNothing() throws {

@@ -11,7 +11,7 @@ struct NodeWorld {
   var objects = ClusterObjects()
   var peer: OperatorPeer
   private(set) var registers = RegisterTable()
-  private(set) var now = Now(instant: .zero, wallMilliseconds: 1_790_000_000_000)
+  var now = Now(instant: .zero, wallMilliseconds: 1_790_000_000_000)
   /// The latest pass.
   private(set) var last = OperatorPeer.Pass()
   /// The Events about the slice during the last `settle`.

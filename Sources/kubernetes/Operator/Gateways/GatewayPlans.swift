@@ -203,9 +203,9 @@ struct GatewayPlans: Sendable {
       for slice in slices {
         let place = Place(slice: slice, replica: "\(replica)")
         leaves[place] = files[replica]?.plan.slices.first { $0.slice == slice }?.identity
-        present[place] = [leaves[place], issued[place]].compactMap { $0 }
+        let found = [issued[place], leaves[place]].compactMap { $0 }
           .compactMap { codec.inspect($0, planner.identity(of: place), authority) }
-          .max { $0.issuedMilliseconds < $1.issuedMilliseconds }
+        present[place] = Self.newest(of: found, now: now.wallMilliseconds)
       }
     }
     var wanted: [(identity: SPIFFEIdentity, lifetime: Duration)] = []
@@ -223,5 +223,16 @@ struct GatewayPlans: Sendable {
         place: $0, identity: $1.identity, lifetime: $1.lifetime, authority: authority)
     }
     return (leaves, needed)
+  }
+
+  /// Returns the first of the newest leaves. One that was issued while a clock was ahead comes last, or it would outrank
+  /// its replacement.
+  private static func newest(of leaves: [GatewayPlanner.Leaf], now: UInt64) -> GatewayPlanner.Leaf?
+  {
+    func rank(_ leaf: GatewayPlanner.Leaf) -> UInt64 {
+      let issued = leaf.issuedMilliseconds
+      return CertificateReconciler.isFromFuture(issuedMilliseconds: issued, now: now) ? 0 : issued
+    }
+    return leaves.max { rank($0) < rank($1) }
   }
 }
