@@ -74,6 +74,20 @@ import Testing
     #expect(world.members() == ["a", "b"] && world.condition("Ready") == "True InForce")
   }
 
+  @Test func aLaterChangeStaysAlsoIfTheSignersClockWasAhead() {
+    var world = SigningWorld()
+    world.grant("a")
+    world.now.wallMilliseconds += 86_400_000
+    world.apply()
+    world.settle()
+    world.now.wallMilliseconds -= 86_400_000
+    world.settle()
+    #expect(world.condition("Ready") == "True InForce")
+    world.leave("b")
+    world.settle()
+    #expect(world.members() == ["a"] && world.condition("Stalled") == "True Drifted")
+  }
+
   @Test func twoClustersDoNotFight() {
     var world = SigningWorld.applied()
     world.grant("b")
@@ -99,6 +113,8 @@ import Testing
     #expect(world.state.conflictCount > 0)
     world.settle()
     #expect(world.state.conflictCount == 0 && world.signed.count == 3)
+    // A rollback finds the earlier values in the changeset that the settlement repeats.
+    #expect(world.signed.map(\.repeated.count) == [0, 0, world.signed[1].writes.count])
     #expect(["a", "b"].allSatisfy { world.condition("Ready", in: $0) == "True InForce" })
   }
 

@@ -23,29 +23,37 @@ struct LastChange: Sendable {
     of slice: String, registers: [APIRegister], fetch: (Digest) async throws -> Changeset
   ) async throws {
     let own = registers.filter { SlicePath($0.path)?.slice == slice }
-    let values = own.compactMap(\.values.first)
-    guard let newest = values.max(by: { ($0.hlc, $0.changeset) < ($1.hlc, $1.changeset) }) else {
+    let values = own.flatMap { register in register.values.prefix(1).map { (register.path, $0) } }
+    let newestFirst = values.sorted { ($0.1.hlc, $0.1.changeset) > ($1.1.hlc, $1.1.changeset) }
+    // A signer that settles a conflict repeats an earlier change, so the newest changeset may not be the last change.
+    var found: (changeset: Changeset, start: HybridTime, isRecorded: Bool)?
+    var parts: [Digest: (changeset: Changeset, replaced: [String: ReplacedValue])] = [:]
+    for (path, value) in newestFirst {
+      if let found, value.hlc < found.start { break }
+      if parts[value.changeset] == nil {
+        let part = try await fetch(value.changeset)
+        parts[value.changeset] = (part, (try? ChangesetCodec.replacedValues(in: part)) ?? [:])
+      }
+      guard let part = parts[value.changeset] else { continue }
+      let start = part.replaced[path]?.change
+      if found.map({ (start ?? value.hlc) > $0.start }) ?? true {
+        found = (part.changeset, start ?? value.hlc, start != nil)
+      }
+    }
+    guard let (last, start, isRecorded) = found else {
       let known = Set(registers.compactMap { SlicePath($0.path)?.slice }).sorted()
       let hint = NameRules.nearest(to: slice, among: known).map { "; did you mean \($0)?" } ?? ""
       throw AdminError.usage(
         "slice \"\(slice)\" not found\(hint)", fix: "See `starling get slices`.")
     }
     self.slice = slice
-    let last = try await fetch(newest.changeset)
     changeset = last
-    var replaced = [last.id: (try? ChangesetCodec.replacedValues(in: last)) ?? [:]]
-    guard let start = replaced[last.id]?.values.first?.change else {
-      throw Self.unrecorded(slice, last)
-    }
+    guard isRecorded else { throw Self.unrecorded(slice, last) }
     var rivals: [Digest: Changeset] = [:]
     for register in own {
       guard let value = register.values.first, value.author == last.author, value.hlc >= start
       else { continue }
-      if replaced[value.changeset] == nil {
-        let part = try await fetch(value.changeset)
-        replaced[part.id] = (try? ChangesetCodec.replacedValues(in: part)) ?? [:]
-      }
-      guard let old = replaced[value.changeset]?[register.path] else {
+      guard let old = parts[value.changeset]?.replaced[register.path] else {
         throw Self.unrecorded(slice, last)
       }
       guard old.change == start else { continue }

@@ -16,6 +16,8 @@ public struct SignedSlices: Sendable {
   private(set) var joined: Set<String> = []
   /// For each QoS profile, a slice that another key has made use it.
   private(set) var foreignUsers: [String: String] = [:]
+  /// The changesets with which this cluster's key has won a conflict, keyed by the register's path.
+  private(set) var winners: [String: Changeset] = [:]
   /// The declarations that this cluster has published, keyed by slice.
   private(set) var declared: [String: Value] = [:]
 
@@ -50,6 +52,9 @@ public struct SignedSlices: Sendable {
         slices.contains(parts[1])
       {
         registers[parts[1], default: []].append(register)
+        if register.isConflict, register.effective.author == key {
+          winners[register.path] = state.changeset(register.effective.changeset)
+        }
       }
     }
   }

@@ -20,6 +20,8 @@ public struct SliceSigning: Sendable {
   /// How long an object has to be gone before its slice is deleted. `kubectl replace --force` creates it again at once.
   public static let deletionDelay: Duration = .seconds(5)
   public static let retryDelay: Duration = .seconds(10)
+  /// A change that is dated further ahead than this was signed by a wrong clock.
+  private static let aheadMilliseconds: UInt64 = 60_000
   private static let waitReason = "DeletionWaits"
 
   public struct Facts: Sendable {
@@ -255,7 +257,11 @@ public struct SliceSigning: Sendable {
     let ownership = ownership(of: object.name, facts)
     let isRestoring = ownership.isDeletedOverDeclaration && !object.isStalled
     let later = registers.filter { register in
-      !isRestoring && settled.map { register.effective.time > $0 } ?? false
+      guard !isRestoring, let settled else { return false }
+      // The time of a clock that was ahead says nothing about order, so every change of another key stays.
+      let isAhead = settled.milliseconds > now.wallMilliseconds + Self.aheadMilliseconds
+      return register.effective.time > settled
+        || (isAhead && register.effective.author != facts.key)
     }
     let plan: SlicePlan
     do throws(ManifestError) {
@@ -416,7 +422,11 @@ public struct SliceSigning: Sendable {
     let sequence = max(facts.ledger.sequence + 1, now.wallMilliseconds)
     let registers = Dictionary(facts.state.registers(of: slice).map { ($0.path, $0) }) { $1 }
     var made: [Write] = []
+    var repeated: [String: Changeset] = [:]
     for write in writes {
+      if registers[write.path]?.value == write.value {
+        repeated[write.path] = facts.state.winners[write.path]
+      }
       var context = registers[write.path]?.context ?? VersionVector()
       // This also covers the cluster's earlier writes that this peer has not received.
       context.include(key, sequence - 1)
@@ -438,7 +448,7 @@ public struct SliceSigning: Sendable {
     decision.change = SliceChange(
       slice: slice, grant: grant, time: time,
       message: "slice \(slice): \(summary) (\(source) in \(cluster))", writes: made,
-      previous: registers.compactMapValues(\.value), object: object)
+      previous: registers.compactMapValues(\.value), repeated: repeated, object: object)
     return waiting
   }
 }

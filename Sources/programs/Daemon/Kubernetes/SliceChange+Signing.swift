@@ -18,12 +18,8 @@ extension SliceChange {
         id: .zero, body: [], endorsements: [], clusterSet: clusterSet, scope: .clusterset,
         under: grant, author: signer.publicKey, time: time, message: message)
       draft.writes = Array(writes)
-      var replaced: [String: ReplacedValue] = [:]
-      for write in writes where previous[write.path] != write.value {
-        replaced[write.path] = ReplacedValue(value: previous[write.path], change: time)
-      }
-      let whole = ChangesetCodec.seal(draft, replacing: replaced, crypto: .sodium).signed(
-        by: signer)
+      let whole = ChangesetCodec.seal(draft, replacing: replaced(by: writes), crypto: .sodium)
+        .signed(by: signer)
       if ChangesetCodec.encode(whole).count <= Changeset.maximumBytes { return [whole] }
       // If it is still too large, the peer refuses it with the reason.
       if writes.count == 1 {
@@ -33,5 +29,22 @@ extension SliceChange {
     let middle = writes.startIndex + writes.count / 2
     return changesets(writes[..<middle], clusterSet, signer)
       + changesets(writes[middle...], clusterSet, signer)
+  }
+
+  /// Returns what a rollback of the writes brings back. A repeated value stays a part of the change that first wrote it.
+  private func replaced(by writes: ArraySlice<Write>) -> [String: ReplacedValue] {
+    var out: [String: ReplacedValue] = [:]
+    var decoded: [Digest: [String: ReplacedValue]] = [:]
+    for write in writes {
+      if let first = repeated[write.path] {
+        if decoded[first.id] == nil {
+          decoded[first.id] = try? ChangesetCodec.replacedValues(in: first)
+        }
+        out[write.path] = decoded[first.id]?[write.path]
+      } else if previous[write.path] != write.value {
+        out[write.path] = ReplacedValue(value: previous[write.path], change: time)
+      }
+    }
+    return out
   }
 }
