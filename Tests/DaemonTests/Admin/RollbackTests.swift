@@ -208,6 +208,26 @@ import Wire
     }
   }
 
+  @Test func aChangeThatAKnownRevocationVoidsProvesNothing() async throws {
+    let other = try admin()
+    let kept = try send(writes(blue), by: other)[0].id
+    let voided = try send(writes(both), by: other)[0].id
+    var proof = self.proof()
+    _ = try await proof.verified(voided)
+    proof.heed([Floor(grant: other.grant, time: .max, keep: [kept])])
+    _ = try await proof.verified(kept)
+    var found = try? await proof.verified(voided)
+    #expect(found == nil)
+
+    // A root change that does not keep the grant ends all under it.
+    var builder = try world.builder(at: time)
+    let change = try builder.changeset(
+      rootChange: RootChange(root: world.genesis.root, keep: []), after: world.snapshot)
+    proof.heed(KnownRevocations.floors(of: change))
+    found = try? await proof.verified(kept)
+    #expect(found == nil)
+  }
+
   @Test func aChangeWithoutAuthorityProvesNothing() async throws {
     let grant = try admin().grant
     for under in [grant, world.genesis.id] {

@@ -42,6 +42,9 @@ public struct Delivery: Sendable {
     guard !changesets.isEmpty else { return report }
     report.results = try await client.push(changesets).results
     try judge(report.results)
+    for changeset in changesets {
+      KnownRevocations(session.context, of: changeset.clusterSet).add(changeset)
+    }
     guard let wait else { return report }
     try await follow(changesets.map(\.id), for: wait, client, &report)
     return report

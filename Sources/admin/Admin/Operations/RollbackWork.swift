@@ -1,6 +1,5 @@
 internal import API
 internal import Base
-internal import Identity
 internal import Replication
 internal import Slices
 
@@ -33,53 +32,32 @@ extension AdminSession {
   private func lastChange(of slice: String) async throws -> (LastChange, RegisterSnapshot) {
     try await withPeer { client in
       let state = try await signingState(client)
+      let known = KnownRevocations(context, of: state.clusterSet)
       var proof = ChangesetProof(genesis: try await genesis(client), now: now) {
         try await client.changeset($0).0
       }
+      proof.heed(try await revocations(shownIn: state, client))
+      proof.heed(known.floors, from: known.path)
       let last = try await LastChange(of: slice, registers: state.registers) {
         try await proof.verified($0)
       }
       return (last, state.snapshot)
     }
   }
-}
 
-/// Judges a peer's changesets as a peer would, from the genesis down. A rollback signs values that it finds in them, so
-/// a peer must not be able to make them up.
-struct ChangesetProof {
-  private let genesis: Genesis
-  private let now: Now
-  private let fetch: (Digest) async throws -> Changeset
-  private var fetched: [Digest: Changeset] = [:]
-
-  /// Grants and root versions above a changeset.
-  private static let chainLimit = 256
-
-  init(genesis: Genesis, now: APITime, fetch: @escaping (Digest) async throws -> Changeset) {
-    self.genesis = genesis
-    self.now = Now(instant: .zero, wallMilliseconds: now.milliseconds)
-    self.fetch = fetch
-  }
-
-  /// Returns a changeset whose author signed it and had the right to.
-  mutating func verified(_ id: Digest) async throws -> Changeset {
-    var chain: [Changeset] = []
-    var next = id
-    while next != genesis.id, chain.count < Self.chainLimit {
-      if fetched[next] == nil { fetched[next] = try await fetch(next) }
-      guard let link = fetched[next] else { break }
-      chain.append(link)
-      next = link.under
+  /// Returns the revocations and root changes that a peer shows. They need no proof: a false one only stops the rollback.
+  private func revocations(shownIn state: SigningState, _ client: PeerClient) async throws
+    -> [Floor]
+  {
+    var out = state.floors.filter { $0.counting && $0.floor == .max }.map {
+      Floor(grant: $0.grant, time: .max, keep: $0.keep)
     }
-    var state = ReplicatedState(genesis: genesis, crypto: .sodium)
-    var changes = StateChanges()
-    let outcomes = chain.reversed().map { state.ingest($0, now: now, changes: &changes) }
-    guard let changeset = chain.first, outcomes.last == .accepted else {
-      throw AdminError(
-        .failed,
-        "this peer shows a change that no authorised key signed (\(id.short)); nothing was sent",
-        fix: "Do not trust this peer; compare with another one.")
+    for version in state.grants
+    where version.rootKeys != nil && version.id != state.clusterSet
+      && (version.state == .valid || version.state == .superseded)
+    {
+      out += KnownRevocations.floors(of: try await client.changeset(version.id).0)
     }
-    return changeset
+    return out
   }
 }

@@ -12,6 +12,8 @@ public struct SigningState: Sendable {
   /// The registers of the scope `clusterset` as the peer answered them, with deletions and conflicts.
   var registers: [APIRegister] = []
   public var grants: [APIGrant]
+  /// The floors that the peer shows.
+  var floors: [APIFloor] = []
   /// Signed before, not sent yet.
   public var outbox: [Changeset]
 
@@ -21,6 +23,7 @@ public struct SigningState: Sendable {
     snapshot = RegisterSnapshot(registers)
     self.registers = registers.registers.filter { $0.scope == .clusterset }
     self.grants = grants.grants
+    floors = grants.floors
     self.outbox = outbox
     for changeset in outbox { snapshot.include(changeset) }
   }
