@@ -40,22 +40,48 @@ extension AdminSession {
     )
   }
 
-  /// Revokes the signing grants of a cluster that leaves, and keeps its changes. A failure is a warning, because the
-  /// removal needs other rights.
+  /// Revokes the signing grants of a cluster that leaves, also expired ones: the cluster could sign under them with an
+  /// earlier date.
   func endSigning(of cluster: String, _ state: SigningState, _ client: PeerClient) async {
-    do {
-      for grant in state.grants where grant.state == .valid && grant.isSigner(of: cluster) {
+    await end(state.grants.signers(of: cluster), of: cluster, state, client)
+  }
+
+  /// Revokes the signing grants that a new one replaces: those of the cluster's earlier keys, and expired ones.
+  ///
+  /// - Parameters:
+  ///   - state: from before the new grant.
+  ///   - isSent: false if the new grant went into a file. Then only the commands are printed.
+  public func endSigning(
+    of cluster: String, replacedBy key: PublicKey, isSent: Bool, _ state: SigningState,
+    _ client: PeerClient
+  ) async {
+    let replaced = state.grants.signers(of: cluster).filter {
+      $0.subject != key || $0.state == .expired
+    }
+    guard !isSent else { return await end(replaced, of: cluster, state, client) }
+    for grant in replaced {
+      note("after the push, end the grant that it replaces: \(grant.revocationCommand)")
+    }
+  }
+
+  /// Keeps the grants' changes. A failure is a warning, because the command's own change needs other rights.
+  private func end(
+    _ grants: [APIGrant], of cluster: String, _ state: SigningState, _ client: PeerClient
+  ) async {
+    for grant in grants {
+      do {
         let ended = try await revocations(of: grant.id.hex, state, client)
         let (changeset, choice) = try sign(
-          try ended.map { try $0.floor(keeping: .all) }, needs: ended.map(\.need), state,
-          under: nil, message: "revoke \(KeyNames.signer(of: cluster))")
+          try ended.floors(keeping: .all), needs: ended.map(\.need), state, under: nil,
+          message: "revoke \(KeyNames.signer(of: cluster))")
         try Delivery.check(choice)
         _ = try await Delivery(self, showsProgress: false).send([changeset], to: client)
         note("revoked the grant \(grant.id.short) of \(cluster); the slices that it signed stay")
+      } catch {
+        note(
+          "warning: \(cluster) may still sign slices (\("\(error)")). Run: \(grant.revocationCommand)"
+        )
       }
-    } catch {
-      let command = "starling revoke \(KeyNames.signer(of: cluster)) --keep all"
-      note("warning: \(cluster) may still sign slices (\("\(error)")). Run: \(command)")
     }
   }
 }
@@ -64,5 +90,14 @@ extension APIGrant {
   /// The admin signs the message, whereas the cluster could publish another key at any time.
   fileprivate func isSigner(of cluster: String) -> Bool {
     message.hasPrefix("@\(KeyNames.signer(of: cluster)) ")
+  }
+
+  fileprivate var revocationCommand: String { "starling revoke \(id.short) --keep all" }
+}
+
+extension [APIGrant] {
+  /// Returns the signing grants of a cluster that are not revoked, of all its keys.
+  func signers(of cluster: String) -> [APIGrant] {
+    filter { $0.isUnrevoked && $0.isSigner(of: cluster) }
   }
 }

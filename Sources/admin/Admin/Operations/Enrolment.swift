@@ -23,7 +23,7 @@ public struct Enrolments: Hashable, Sendable {
 
   /// Returns the enrolments of all join tokens that are not sealed.
   public static func open(in grants: [APIGrant]) -> [Enrolments] {
-    grants.filter { $0.tokenCluster != nil && ($0.state == .valid || $0.state == .expired) }
+    grants.filter { $0.tokenCluster != nil && $0.isUnrevoked }
       .compactMap { Enrolments(under: $0.id, in: grants) }
   }
 

@@ -300,7 +300,9 @@ extension AdminSession {
     try await withPeer(at: address) { client in
       let state = try await signingState(client)
       let isKnown = state.snapshot.table.value(SlicePath.cluster(cluster).text) != nil
-      guard isKnown || !ClusterRemoval.end(of: cluster, state.grants).isEmpty else { return }
+      guard isKnown || !ClusterRemoval.end(of: cluster, state.grants).isEmpty else {
+        return await endSigning(of: cluster, state, client)
+      }
       let removal = try ClusterRemoval(
         cluster, from: state.snapshot, grants: state.grants, force: true)
       let choice = try state.choice(

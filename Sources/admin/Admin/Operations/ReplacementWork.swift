@@ -40,6 +40,9 @@ extension AdminSession {
       let made = try await makeToken(request, with: client)
       if let state = try? await signingState(client) {
         await endSigning(of: request.cluster, state, client)
+      } else {
+        let name = KeyNames.signer(of: request.cluster)
+        note("warning: cannot read the grants. If \(name) has one, run: starling revoke \(name)")
       }
       let known = KnownPeers(context, of: made.token.genesis.id)
       known.save(known.entries.filter { $0.cluster != request.cluster })

@@ -14,7 +14,7 @@ extension AdminSession {
         .failed, "a root version cannot be revoked, only replaced",
         fix: "Run `starling root rotate`.")
     }
-    let live = found.filter { $0.state == .valid || $0.state == .expired }
+    let live = found.filter(\.isUnrevoked)
     guard !live.isEmpty else {
       throw AdminError(
         .failed, "\(subject) is void already: \(found.map(\.detail).joined(separator: "; "))")
@@ -36,7 +36,8 @@ extension AdminSession {
     for revocation in revocations {
       let grant = revocation.detail.grant
       let capabilities = ChangesetSummary.capabilities(grant.capabilities)
-      let table = revocation.table(keeping: choice, now: now)
+      let table = revocation.table(
+        keeping: choice.flatMap { try? revocations.part(of: $0, for: revocation) }, now: now)
       print(
         """
         \(output(.strong, "grant \(grant.id.short)")) of \(grant.subject?.short ?? "the root"): \
@@ -44,6 +45,20 @@ extension AdminSession {
         \(table.text(wide: false, style: output))
 
         """)
+    }
+  }
+
+  /// Warns of expired grants that stay with the keys of these revocations. That happens if a grant's ID was named.
+  public func warnOfExpiredGrants(besides revocations: [Revocation], _ state: SigningState) {
+    let ended = revocations.filter { !$0.isToken }.map(\.detail.grant)
+    for grant in state.grants
+    where grant.state == .expired && grant.tokenCluster == nil
+      && ended.contains(where: { $0.subject == grant.subject })
+      && !ended.contains(where: { $0.id == grant.id })
+    {
+      note(
+        "warning: the key also has the expired grant \(grant.id.short), which is not revoked. "
+          + "Run: starling revoke \(grant.id.short)")
     }
   }
 

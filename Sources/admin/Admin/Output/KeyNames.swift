@@ -14,7 +14,7 @@ public struct KeyNames: Sendable {
 
   public init(_ grants: [APIGrant] = []) {
     for key in grants.first?.rootKeys ?? [] { names[key] = "root" }
-    for grant in grants where grant.state == .valid || grant.state == .expired {
+    for grant in grants where grant.isUnrevoked {
       guard let key = grant.subject, names[key] == nil else { continue }
       names[key] = Self.name(in: grant.message)
       for case .own(let cluster) in grant.capabilities { names[key] = "cluster/\(cluster)" }

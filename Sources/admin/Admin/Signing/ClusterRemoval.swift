@@ -41,7 +41,7 @@ public struct ClusterRemoval: Hashable, Sendable {
   /// Ends a cluster's peers and tokens, with all that its peers wrote.
   static func end(of cluster: String, _ grants: [APIGrant]) -> [Floor] {
     let own = grants.filter { grant in
-      (grant.state == .valid || grant.state == .expired)
+      grant.isUnrevoked
         && (grant.capabilities.contains(.own(cluster))
           || grant.capabilities.contains(.enrol(cluster)))
     }
@@ -56,7 +56,7 @@ public struct ClusterRemoval: Hashable, Sendable {
   /// Ends some of a cluster's peers, with all that they wrote. What they replaced of its other peers' writes returns.
   static func end(peers: Set<PublicKey>, of cluster: String, _ grants: [APIGrant]) -> [Floor] {
     let own = grants.filter { grant in
-      (grant.state == .valid || grant.state == .expired)
+      grant.isUnrevoked
         && grant.capabilities.contains(.own(cluster)) && grant.subject.map(peers.contains) == true
     }
     return own.sorted { $0.id < $1.id }.map { Floor(grant: $0.id, time: .max, keep: []) }

@@ -104,10 +104,40 @@ public struct Revocation: Hashable, Sendable {
   }
 }
 
-/// Finds grants by what a person types: a key, a grant's ID, or the first digits of either.
+extension [Revocation] {
+  /// Returns the floors that end these grants. A named change has to be under one of them.
+  public func floors(keeping choice: KeepChoice) throws(AdminError) -> [Floor] {
+    var out: [Floor] = []
+    for revocation in self {
+      out.append(try revocation.floor(keeping: try part(of: choice, for: revocation)))
+    }
+    return out
+  }
+
+  /// Returns the part of a choice that concerns one of the grants.
+  func part(of choice: KeepChoice, for revocation: Revocation) throws(AdminError) -> KeepChoice {
+    guard case .these(let names) = choice else { return choice }
+    let kept = try Revocation.resolve(names, among: flatMap(\.candidates))
+    return .these(revocation.candidates.filter { kept.contains($0) }.map(\.hex))
+  }
+}
+
+extension APIGrant {
+  /// True also after its expiry, which binds no key that can sign with an earlier date at a peer of its own.
+  var isUnrevoked: Bool { state == .valid || state == .expired }
+}
+
+/// Finds grants by what a person types: a name, a key, a grant's ID, or the first digits of either.
 public enum GrantLookup {
-  public static func find(_ text: String, in grants: [APIGrant]) throws(AdminError) -> [APIGrant] {
-    let text = KeyNames(grants).key(named: text)?.hex ?? text.lowercased()
+  public static func find(_ typed: String, in grants: [APIGrant]) throws(AdminError) -> [APIGrant] {
+    // A cluster can have had several signing keys, and its name stands for all of them.
+    let prefix = KeyNames.signer(of: "")
+    if typed.hasPrefix(prefix) {
+      let keys = Set(
+        grants.signers(of: String(typed.dropFirst(prefix.count))).compactMap(\.subject))
+      if !keys.isEmpty { return grants.filter { $0.subject.map(keys.contains) == true } }
+    }
+    let text = KeyNames(grants).key(named: typed)?.hex ?? typed.lowercased()
     guard text.utf8.count >= 6, text.utf8.allSatisfy({ "0123456789abcdef".utf8.contains($0) })
     else {
       throw .usage(

@@ -111,6 +111,8 @@ struct GrantCommand: AsyncParsableCommand {
         grant, state, under: under.under?.digest, message: text)
       try await session.finish(
         changeset, choice, state, to: out, client, output.output, how: "starling grant ...")
+      guard let cluster else { return }
+      await session.endSigning(of: cluster, replacedBy: key, isSent: out == nil, state, client)
     }
   }
 }

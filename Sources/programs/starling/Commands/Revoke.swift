@@ -73,10 +73,11 @@ struct Revoke: AsyncParsableCommand {
       let keep = try session.choose(choice, for: revocations)
       try session.confirm("Revoke this?", isConfirmed: yes)
       let (changeset, under) = try session.sign(
-        try revocations.map { try $0.floor(keeping: keep) }, needs: revocations.map(\.need), state,
+        try revocations.floors(keeping: keep), needs: revocations.map(\.need), state,
         under: under.under?.digest, message: message.isEmpty ? "revoke \(subject)" : message)
       try await session.finish(
         changeset, under, state, to: out, client, output.output, how: "starling revoke ...")
+      session.warnOfExpiredGrants(besides: revocations, state)
     }
   }
 }
