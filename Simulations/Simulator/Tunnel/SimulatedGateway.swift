@@ -18,6 +18,7 @@ struct SimulatedGateway {
   /// Of its device.
   var mtu = 0
   let ledger: NonceLedger
+  var flights = FlightCounter()
 
   /// It offers to relay, and drops what it gets for that.
   var dropsRelayed = false

@@ -106,6 +106,15 @@ final class NonceLedger: Sendable {
   var count: Int { used.withLock { $0.seen.count } }
 }
 
+/// Counts the flights of TLS that a gateway has made or checked.
+final class FlightCounter: Sendable {
+  private let flights = Mutex(0)
+
+  var count: Int { flights.withLock { $0 } }
+
+  fileprivate func add(_ count: Int) { flights.withLock { $0 += count } }
+}
+
 /// A handshake with the shape of TLS 1.3: client hello; server hello with its certificate; client
 /// certificate. A changed byte is fatal, as it is there.
 final class ToyTLS: Sendable {
@@ -128,9 +137,15 @@ final class ToyTLS: Sendable {
       State(role: role, own: own, expected: expected, generator: SeededGenerator(seed: seed)))
   }
 
-  var engine: TLSEngine {
+  func engine(counting flights: FlightCounter) -> TLSEngine {
     TLSEngine(
-      advance: { bytes in self.state.withLock { Self.advance(&$0, bytes) } },
+      advance: { bytes in
+        self.state.withLock { state in
+          let step = state.step
+          defer { flights.add(state.step - step) }
+          return Self.advance(&state, bytes)
+        }
+      },
       export: { label, context, count in
         self.state.withLock {
           $0.finished

@@ -98,7 +98,7 @@ struct SimulatedNetwork {
     _ index: Int, identity: String? = nil, timing: TunnelTiming = .init(), boot: UInt64 = 0
   ) -> SimulatedGateway {
     let own = identity ?? "id-c\(index)"
-    let seed = UInt64(index) << 32 | boot
+    let (seed, flights) = (UInt64(index) << 32 | boot, FlightCounter())
     return SimulatedGateway(
       name: Self.name(index), endpoint: Self.endpoint(index),
       control: TunnelControl(
@@ -106,10 +106,10 @@ struct SimulatedNetwork {
         crypto: ToyCrypto.make(seed: seed, ledger: ledger),
         provider: TLSProvider { role, link in
           let tlsSeed = ToyCrypto.hash([Array("\(seed) \(link) \(role)".utf8)])
-          return .success(
-            ToyTLS(role: role, own: own, expected: "id-\(link.cluster)", seed: tlsSeed).engine)
+          let tls = ToyTLS(role: role, own: own, expected: "id-\(link.cluster)", seed: tlsSeed)
+          return .success(tls.engine(counting: flights))
         },
-        seed: seed), ledger: ledger)
+        seed: seed), ledger: ledger, flights: flights)
   }
 
   /// Two gateways that know each other.

@@ -11,11 +11,11 @@ struct FlightStream: Sendable {
 
   // What we send.
   private var outgoing: [UInt8] = []
-  private var acknowledged = 0
+  private(set) var acknowledged = 0
   /// Bytes sent at least once.
   private var sent = 0
   private var delay: Duration
-  private let delayMost: Duration
+  private var delayMost: Duration
   private var resendAt: Instant?
   private var sentAt: Instant?
   private var resends = 0
@@ -34,6 +34,12 @@ struct FlightStream: Sendable {
     delayMost = max(timing.retransmitMost, (roundTripTime ?? .zero) * 4)
     delay = min(
       delayMost, roundTripTime.map { max($0 * 2, .milliseconds(50)) } ?? timing.retransmitAfter)
+  }
+
+  /// Starts the delays again, for a first flight that has waited for its turn.
+  mutating func expect(_ timing: TunnelTiming, roundTripTime: Duration?) {
+    let fresh = FlightStream(timing: timing, roundTripTime: roundTripTime)
+    (delay, delayMost) = (fresh.delay, fresh.delayMost)
   }
 
   /// When `datagrams` must be asked again; `nil` while nothing waits for an acknowledgement.

@@ -6,7 +6,7 @@ struct Handshake: Sendable {
   enum Phase: Hashable, Sendable {
     /// Initiator: asks every endpoint for a cookie until one answers.
     case hello
-    /// Initiator: has a cookie, and waits for its turn in the `HandshakeQueue`.
+    /// The cookie has come back, and TLS waits for its turn in a `HandshakeQueue`.
     case queued
     /// TLS flights go back and forth.
     case flights
@@ -35,8 +35,13 @@ struct Handshake: Sendable {
   var stream: FlightStream
   var tls: TLSEngine?
   let startedAt: Instant
-  /// When it is given up; none in `hello`, which costs next to nothing.
-  var deadline: Instant?
+  /// When it is given up; none before TLS, because waiting costs next to nothing.
+  private(set) var deadline: Instant?
+  /// Progress moves the deadline no further.
+  private var lastDeadline = Instant.distantFuture
+  /// Responder: the bytes that wait for TLS, and when their acknowledgement is repeated.
+  var held: [UInt8] = []
+  var remindAt = Instant.distantFuture
   var helloAt: Instant
   var helloInterval: Duration
   var hellos = 0
@@ -46,6 +51,8 @@ struct Handshake: Sendable {
   var renews = false
   /// It looks for a better way than that of a session that works.
   var isOptional = false
+  /// It replaces one that had its turn. If it waited as long again, its cookie would expire too.
+  var hasHadTurn = false
 
   /// Initiator.
   init(
@@ -72,7 +79,7 @@ struct Handshake: Sendable {
   ) {
     role = .server
     self.session = session
-    phase = .flights
+    phase = .queued
     salt = crypto.random(HandshakeDatagram.saltSize)
     sendKey = keys.sendKey(salt: salt, crypto)
     self.peerSalt = peerSalt
@@ -81,13 +88,26 @@ struct Handshake: Sendable {
     self.target = target
     stream = FlightStream(timing: timing, roundTripTime: roundTripTime)
     startedAt = now
-    deadline = now + timing.handshakeTimeout
+    remindAt = now + timing.handshakeTimeout
     helloAt = now
     helloInterval = timing.helloInterval
   }
 
   /// Whether TLS has not begun, so that nothing is lost with the attempt.
   var isEarly: Bool { phase == .hello || phase == .queued }
+
+  /// Its session, while TLS is in flight.
+  var running: SessionID? { phase == .flights || phase == .finished ? session : nil }
+
+  /// TLS begins.
+  mutating func start(timeout: Duration, _ timing: TunnelTiming, _ now: Instant) {
+    (phase, deadline, lastDeadline) = (.flights, now + timeout, now + timing.handshakeMost)
+  }
+
+  /// Gives a far side that is at work more time, so that what both have done is not lost.
+  mutating func extend(until time: Instant) {
+    deadline = deadline.map { max($0, min(time, lastDeadline)) }
+  }
 
   /// The key of datagrams under this salt, if it is the far side's in this attempt.
   func receiveKey(for salt: [UInt8]) -> [UInt8]? {
@@ -142,7 +162,7 @@ struct Handshake: Sendable {
   var nextDeadline: Instant {
     switch phase {
     case .hello: helloAt
-    case .queued: .distantFuture
+    case .queued: remindAt
     case .flights, .finished:
       min(deadline ?? .distantFuture, stream.deadline ?? .distantFuture)
     case .refused: deadline ?? .distantFuture

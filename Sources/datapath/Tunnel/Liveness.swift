@@ -46,12 +46,14 @@ struct Liveness: Sendable {
   private var variation: Duration = .zero
   private(set) var jitter: Duration = .zero
   private var lastSample: Duration?
+  /// The shortest round trip. Before the first one, that over a geostationary satellite.
+  private var shortest: Duration = .milliseconds(600)
   /// It answers. Neither alive nor dead: it had no time to answer yet.
   private(set) var alive = false
   private(set) var dead = false
   /// It has been dead for so long that not even the last way is kept.
   private(set) var isLost = false
-  /// See `TunnelControl.lateness`.
+  /// See `Lateness`.
   var lateness: Duration = .zero
 
   init(timing: TunnelTiming, now: Instant) {
@@ -178,11 +180,21 @@ struct Liveness: Sendable {
 
   // MARK: Answers
 
+  /// Returns the place of a probe that waits for its answer.
+  private func slot(of number: UInt64) -> Int? {
+    guard number < nextNumber, nextNumber - number <= Self.history else { return nil }
+    let slot = Int(number % Self.history)
+    return outcomes[slot] == .unanswered ? slot : nil
+  }
+
+  /// Returns by how much an answer that comes now is slower than the path.
+  func delay(of number: UInt64, now: Instant) -> Duration? {
+    slot(of: number).map { now - sentAt[$0] - shortest }
+  }
+
   /// An answer came; true if the far side just came to life.
   mutating func answered(_ number: UInt64, now: Instant) -> Bool {
-    guard number < nextNumber, nextNumber - number <= Self.history else { return false }
-    let slot = Int(number % Self.history)
-    guard outcomes[slot] == .unanswered else { return false }
+    guard let slot = slot(of: number) else { return false }
     outcomes[slot] = .answered
     sample(now - sentAt[slot])
     guard number >= newestAnswered ?? 0 else { return false }
@@ -217,6 +229,6 @@ struct Liveness: Sendable {
       let difference = time > lastSample ? time - lastSample : lastSample - time
       jitter += (difference - jitter) / 16
     }
-    lastSample = time
+    (lastSample, shortest) = (time, min(shortest, time))
   }
 }

@@ -101,7 +101,7 @@ extension TunnelControl {
     handshake.echo = cookie
     handshake.target = source
     links[number]?.initiating = handshake
-    queue.add(number)
+    enqueue(.client, number, now)
   }
 
   /// Initiator: the far side restarted in the middle of our attempt, which starts again.
@@ -114,6 +114,7 @@ extension TunnelControl {
     else { return refuse(.replayed, &effects) }
     abandon(\.initiating, number, &effects)
     initiate(number, now, &effects)
+    links[number]?.initiating?.hasHadTurn = true
   }
 
   private mutating func initiatorFlight(
@@ -162,9 +163,8 @@ extension TunnelControl {
       links[number]?.generation += 1
       links[number]?.respondedTo = datagram.salt
       links[number]?.responding = handshake
-      let deadline = now + timing.handshakeTimeout + lateness(of: link, now) * 30
-      links[number]?.responding?.deadline = deadline
-      guard begin(\.responding, number, now, &effects) else { return }
+      enqueue(.server, number, now)
+      admitHandshakes(now, &effects)
     }
     guard var handshake = links[number]?.responding else { return }
     guard handshake.recordCounter(datagram.counter) else { return refuse(.replayed, &effects) }
@@ -212,13 +212,16 @@ extension TunnelControl {
 
   // MARK: TLS
 
-  /// Makes the engine of an attempt and, as client, sends the first flight.
-  @discardableResult
+  /// Makes the engine of an attempt whose turn it is, and sends its first flight.
   mutating func begin(
     _ attempt: WritableKeyPath<Link, Handshake?>, _ number: Int, _ now: Instant,
     _ effects: inout [TunnelEffect]
   ) -> Bool {
     guard let link = links[number], let handshake = link[keyPath: attempt] else { return false }
+    let (timeout, roundTrip) = (handshakeTimeout(of: link, now), roundTrip(of: number, now))
+    links[number]?[keyPath: attempt]?.start(timeout: timeout, timing, now)
+    links[number]?[keyPath: attempt]?.stream.expect(timing, roundTripTime: roundTrip)
+    links[number]?[keyPath: attempt]?.held = []
     switch provider.make(handshake.role, link.config.id) {
     case .failure(let failure):
       fail(attempt, number, failure.reason, tell: true, now, &effects)
@@ -228,7 +231,7 @@ extension TunnelControl {
       links[number]?[keyPath: attempt]?.renews = link.wantsRenewal
       links[number]?.wantsRenewal = false
       links[number]?[keyPath: attempt]?.tls = engine
-      if handshake.role == .client { drive(attempt, number, [], now, &effects) }
+      drive(attempt, number, handshake.held, now, &effects)
       return true
     }
   }
@@ -237,10 +240,23 @@ extension TunnelControl {
     _ flight: HandshakeMessage.Flight, _ attempt: WritableKeyPath<Link, Handshake?>,
     _ number: Int, _ now: Instant, _ effects: inout [TunnelEffect]
   ) {
-    let ready = links[number]?[keyPath: attempt]?.stream.receive(
+    guard let link = links[number], var handshake = link[keyPath: attempt] else { return }
+    let acknowledged = handshake.stream.acknowledged
+    let ready = handshake.stream.receive(
       offset: Int(flight.offset), bytes: flight.bytes, acknowledged: Int(flight.acknowledged),
       now: now)
-    drive(attempt, number, ready ?? [], now, &effects)
+    if !ready.isEmpty || handshake.stream.acknowledged > acknowledged {
+      handshake.extend(until: now + handshakeTimeout(of: link, now))
+    }
+    // A responder that has our first flight and has sent nothing yet waits for a place.
+    if handshake.role == .client, handshake.stream.isDelivered, flight.offset == 0,
+      flight.bytes.isEmpty, handshake.stream.received == 0
+    {
+      handshake.extend(until: now + timing.queuedTimeout)
+    }
+    if handshake.phase == .queued { handshake.held += ready }
+    links[number]?[keyPath: attempt] = handshake
+    drive(attempt, number, ready, now, &effects)
   }
 
   /// Feeds TLS, sends its output, and acts on its state.

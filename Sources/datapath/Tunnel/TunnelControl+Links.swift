@@ -65,7 +65,7 @@ extension TunnelControl {
       config: config, keys: keys,
       address: RelayAddress(slice: config.id.slice, gateway: remote, crypto),
       initiates: initiates, heldAt: now,
-      nextAttempt: initiates ? now : now + timing.initiativeDelay + lateness(now) * 10,
+      nextAttempt: initiates ? now : now + timing.initiativeDelay + late.any(now) * 10,
       directAt: now)
     numbers[config.id] = number
     tags[keys.receiveTag] = number
@@ -209,6 +209,12 @@ extension TunnelControl {
     if handshake.phase == .hello {
       guard handshake.helloAt <= now else { return }
       sayHello(&handshake, number, link, now, &effects)
+    } else if handshake.phase == .queued {
+      guard handshake.nextDeadline <= now else { return }
+      // The initiator would give up its place.
+      handshake.stream.hurry(now)
+      handshake.remindAt = now + timing.handshakeTimeout
+      send(&handshake, link, now, &effects)
     } else if let due = handshake.stream.deadline, due <= now {
       send(&handshake, link, now, &effects)
     }

@@ -95,8 +95,11 @@ extension TunnelControl {
           + Self.choose(count, of: earlier, fixed: 1, turn: turn)
         links[number]?.relays.calls += 1
       }
-      let isUrgent = age < timing.strangerRetryMost && lateness(of: link, now) == lateness(now)
-      let count = isUrgent ? TunnelLimits.urgentSeeks : TunnelLimits.seeks
+      let isUrgent = age < timing.strangerRetryMost && lateness(of: link, now) == late.own(now)
+      var count = min(isUrgent ? TunnelLimits.urgentSeeks : TunnelLimits.seeks, neighbours.count)
+      if isQuiet(link, now), !quietSeeks.take(count, of: TunnelLimits.quietSeeks, now: now) {
+        count = TunnelLimits.leastSeeks
+      }
       seek(number, at: count, of: neighbours, &effects)
     }
     return relays.map { .relay(link: $0, addressee: link.address) }

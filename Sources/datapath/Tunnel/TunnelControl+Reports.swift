@@ -153,7 +153,7 @@ extension TunnelControl {
 
   private func status(_ link: Link, _ now: Instant) -> TunnelStatus {
     let session = session(link.active)
-    let connecting = link.initiating != nil || link.responding?.phase == .flights
+    let connecting = link.initiating != nil || [.queued, .flights].contains(link.responding?.phase)
     var error = link.lastError
     if session?.liveness.dead ?? (error == nil), let attempt = link.initiating,
       attempt.phase == .hello, now - attempt.startedAt >= .seconds(1)

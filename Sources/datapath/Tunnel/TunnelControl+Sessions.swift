@@ -156,6 +156,11 @@ extension TunnelControl {
     case .answer(let number, let observed):
       if let known = session.observed, let observed, known != observed { outerAddressChanged(now) }
       sessions[id.slot]?.observed = observed
+      if let delay = session.liveness.delay(of: number, now: now),
+        let cluster = links[session.link]?.config.id.cluster
+      {
+        late.answerWaited(delay, at: cluster, timing, now)
+      }
       let revived = sessions[id.slot]?.liveness.answered(number, now: now) ?? false
       if revived, links[session.link]?.active == id {
         links[session.link]?.lastError = nil
@@ -242,7 +247,7 @@ extension TunnelControl {
     _ id: SessionID, _ now: Instant, _ effects: inout [TunnelEffect]
   ) {
     guard isOpen(id), let number = sessions[id.slot]?.link else { return }
-    let lateness = lateness(now) == .zero ? nil : links[number].map { self.lateness(of: $0, now) }
+    let lateness = late.any(now) == .zero ? nil : links[number].map { self.lateness(of: $0, now) }
     sessions[id.slot]?.liveness.lateness = lateness ?? .zero
     guard let session = session(id) else { return }
     if let closesAt = session.closesAt {

@@ -30,9 +30,13 @@ public struct TunnelControl: Sendable {
   var pairs: [GatewayName: GatewayPair] = [:]
   /// The number of pairs with `isDirect`.
   var directPairs = 0
-  var queue = HandshakeQueue()
+  /// The handshakes that this gateway initiates, and those that it responds to.
+  var calls = HandshakeQueue()
+  var callers = HandshakeQueue()
+  /// The questions for relays that quiet links ask beyond the least.
+  var quietSeeks = TokenBucket()
   private var deadlines = Deadlines()
-  private var late = (delay: Duration.zero, until: Instant.zero)
+  var late = Lateness()
   /// The links that the present input has changed. No input looks at the others, but for a new plan.
   private(set) var touched: [Int] = []
   /// The slices whose routes, reachable clusters or MTU the present input may have changed.
@@ -170,7 +174,7 @@ public struct TunnelControl: Sendable {
     _ input: TunnelInput, now: Now, effects: inout [TunnelEffect]
   ) {
     let instant = now.instant
-    noteLateness(instant)
+    if nextDeadline < instant { late.timerWasLate(by: instant - nextDeadline, timing, instant) }
     if let link = session(input.session)?.link { touch(link) }
     switch input {
     case .configure(let configs): configure(configs, instant, &effects)
@@ -215,26 +219,7 @@ public struct TunnelControl: Sendable {
   // MARK: Timers
 
   /// The time at which a `tick` is due next.
-  public var nextDeadline: Instant { min(deadlines.next, queue.deadline) }
-
-  /// Returns how late this gateway has lately been for its timers. Without its turns it cannot tell silence from its own
-  /// delay, and new handshakes would only add to the load.
-  func lateness(_ now: Instant) -> Duration { now < late.until ? late.delay : .zero }
-
-  /// Returns the lateness that stretches the waits of one link. Links on which no packet depends share the gateway's
-  /// turns, so their repetitions together stay as few as those of ten links.
-  func lateness(of link: Link, _ now: Instant) -> Duration {
-    let own = lateness(now)
-    guard own > .zero, isQuiet(link, now) else { return own }
-    return max(own, min(own * numbers.count / 10, timing.quietLatenessMost))
-  }
-
-  private mutating func noteLateness(_ now: Instant) {
-    guard nextDeadline < now else { return }
-    let delay = min(now - nextDeadline, timing.latenessMost)
-    guard delay >= timing.latenessLeast, delay * 2 >= lateness(now) else { return }
-    late = (max(delay, lateness(now) * 3 / 4), now + timing.latenessMemory)
-  }
+  public var nextDeadline: Instant { min(deadlines.next, calls.deadline, callers.deadline) }
 
   /// Has a link's report and its deadline made again at the end of this input.
   mutating func touch(_ number: Int) {

@@ -13,6 +13,9 @@ public enum TunnelLimits {
   /// Gateways that are asked at once whether they could relay: for a link that is down, and at other times.
   static let urgentSeeks = 16
   static let seeks = 4
+  /// The questions of all links on which no packet depends. Above this rate each asks only `leastSeeks` at once.
+  static let quietSeeks = TokenBucket.Limit(32, burst: 512)
+  static let leastSeeks = 2
   /// Outer addresses that a gateway names for hole punching.
   static let outerAddresses = 4
   /// UDP ports beside the listening one, for flows that a router mishandles.
@@ -120,7 +123,11 @@ public struct TunnelTiming: Sendable {
   public var sessionOverlap: Duration = .seconds(10)
   /// The side that is not to initiate waits this long for the other.
   public var initiativeDelay: Duration = .milliseconds(300)
+  /// How long a handshake may go without progress, and how long it may take in all.
   public var handshakeTimeout: Duration = .seconds(8)
+  public var handshakeMost: Duration = .seconds(120)
+  /// How long an initiator waits after the responder has said that it has no place yet.
+  public var queuedTimeout: Duration = .seconds(30)
   /// The first wait, then twice as long each time: the far side may learn of the link a moment later.
   public var helloInterval: Duration = .milliseconds(20)
   public var helloIntervalMost: Duration = .seconds(2)
