@@ -72,8 +72,8 @@ private struct FuzzGateway {
     case .send(let bytes, let target): send(bytes, to: target)
     case .sendMessage(let id, let bytes): say(bytes, on: id)
     case .tags(let tags): receive.setTags(tags)
-    case .openLink(let link, _):
-      receive.openLink(link)
+    case .openLink(let link, let id):
+      receive.openLink(link, cluster: id.cluster)
       transmit.openLink(link)
     case .open(let opening):
       receive.open(opening, device: 0)

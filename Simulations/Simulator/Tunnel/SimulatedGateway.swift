@@ -59,7 +59,7 @@ struct SimulatedGateway {
     for answer in exchange(&answers, with: []) { handle(answer, now) }
   }
 
-  private mutating func perform(_ effect: TunnelEffect) {
+  mutating func perform(_ effect: TunnelEffect) {
     switch effect {
     case .send(let bytes, let target):
       send(bytes, to: target)
@@ -100,8 +100,8 @@ struct SimulatedGateway {
       transmit.setActive(link, id)
     case .tags(let tags):
       receive.setTags(tags)
-    case .openLink(let link, _):
-      receive.openLink(link)
+    case .openLink(let link, let id):
+      receive.openLink(link, cluster: id.cluster)
       transmit.openLink(link)
     case .open(let opening):
       receive.open(opening, device: 0)
@@ -277,7 +277,9 @@ struct SimulatedGateway {
           case .deliver = packet.withUnsafeBytes({ receive.acceptInner(ticket, content: $0) })
         else { return }
         delivered.append(packet)
-      case .control: handle(.message(ticket.session, withoutHiddenTraits(text)), now)
+      case .control:
+        guard receive.mayTakeMessage(ticket, now: now.instant) else { return }
+        handle(.message(ticket.session, withoutHiddenTraits(text)), now)
       case .relayed(let link):
         arrive(Array(text.dropFirst(RelayAddress.size)), from: .relay(link: link), now)
       case .forward(let link):

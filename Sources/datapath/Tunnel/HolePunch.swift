@@ -47,11 +47,11 @@ struct HolePunch: Sendable {
   ].compactMap { IPPrefix($0) }
 
   /// Whether an address can be that of another machine.
-  fileprivate static func isUsable(_ place: IPEndpoint) -> Bool {
+  static func isUsable(_ place: IPEndpoint) -> Bool {
     place.port != 0 && !unusable.contains { $0.contains(place.address) }
   }
 
-  fileprivate static func isInner(_ place: IPEndpoint) -> Bool {
+  static func isInner(_ place: IPEndpoint) -> Bool {
     inner.contains { $0.contains(place.address) }
   }
 }
@@ -74,8 +74,17 @@ extension TunnelControl {
     else { return }
     schedulePunch(number, now)
     links[number]?.punch.awaitsReply = true
-    effects.append(
-      .sendMessage(session.id, SessionMessage.punch(outerAddresses, isReply: false).encoded))
+    let message = SessionMessage.punch(outerAddresses(now), isReply: false)
+    effects.append(.sendMessage(session.id, message.encoded))
+  }
+
+  /// Makes the next round due now, unless it comes soon anyway.
+  mutating func hurryPunch(_ number: Int, _ now: Instant) {
+    guard let link = links[number], punchingSession(link) != nil,
+      link.punch.dueAt > now + timing.punchEvery
+    else { return }
+    links[number]?.punch.dueAt = now
+    touch(number)
   }
 
   private mutating func schedulePunch(_ number: Int, _ now: Instant) {
@@ -85,28 +94,6 @@ extension TunnelControl {
     let next = nextTurn(.punch, of: link, after: pause, now)
     links[number]?.punch.dueAt = next
     links[number]?.punch.rounds = rounds + 1
-  }
-
-  /// The addresses at which members see the listening port: public ones first, then by the number of witnesses.
-  private var outerAddresses: [IPEndpoint] {
-    var witnesses: [IPEndpoint: Int] = [:]
-    for case let session? in sessions
-    where session.liveness.alive && session.closesAt == nil && isUDP(session.target)
-      && session.target.local.port == 0
-    {
-      if let seen = session.observed, HolePunch.isUsable(seen) { witnesses[seen, default: 0] += 1 }
-    }
-    return witnesses.map { (HolePunch.isInner($0.key) ? 1 : 0, -$0.value, $0.key) }.sorted(by: <)
-      .prefix(TunnelLimits.outerAddresses).map(\.2)
-  }
-
-  /// A member sees this gateway at another address than before, so rounds that failed may succeed now.
-  mutating func outerAddressChanged(_ now: Instant) {
-    for number in links.indices {
-      guard let due = links[number]?.punch.dueAt, due > now + timing.punchEvery else { continue }
-      links[number]?.punch.dueAt = now + timing.punchEvery
-      touch(number)
-    }
   }
 
   /// Takes the far side's outer addresses. They may be those of any host, so the cluster's budget pays for the round.
@@ -138,7 +125,7 @@ extension TunnelControl {
       // A Linux router that gets a datagram first tracks it as its own flow, and then gives ours another port. So
       // this side only opens its NAT, and calls once the far side has done so.
       effects += targets.map { .openNAT(toward: $0) }
-      let reply = SessionMessage.punch(outerAddresses, isReply: true)
+      let reply = SessionMessage.punch(outerAddresses(now), isReply: true)
       effects.append(.sendMessage(session.id, reply.encoded))
       links[number]?.punch.joinedAt = now
       schedulePunch(number, now)

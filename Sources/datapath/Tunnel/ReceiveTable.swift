@@ -45,6 +45,7 @@ public struct ReceiveTable: Sendable {
   private var checkedDestination = IPAddress(v4: 0)
   private var services = ServiceFigures()
   private var relayLimit = RelayLimit()
+  private var messageBudgets = MessageBudgets()
   private var parts = PacketParts()
   /// Traffic of services by the rows of the table in force.
   public var serviceCounts: [TrafficCount] { services.counts }
@@ -226,6 +227,19 @@ public struct ReceiveTable: Sendable {
     return false
   }
 
+  /// Whether a session message is within the budget of its sender; one that is not is counted.
+  public mutating func mayTakeMessage(_ ticket: Ticket, now: Instant) -> Bool {
+    let link = sessions[ticket.session.slot].link
+    guard !messageBudgets.admit(from: link, now: now) else { return true }
+    links[link].drop(.rateLimited)
+    return false
+  }
+
+  /// Returns the cluster that has sent an authentic packet.
+  public func cluster(of ticket: Ticket) -> String {
+    messageBudgets.cluster(of: sessions[ticket.session.slot].link)
+  }
+
   private func find(_ address: RelayAddress) -> Int? {
     var (low, high) = (0, relays.count)
     while low < high {
@@ -302,10 +316,11 @@ public struct ReceiveTable: Sendable {
   }
 
   /// Starts a link's figures from zero.
-  public mutating func openLink(_ link: Int) {
+  public mutating func openLink(_ link: Int, cluster: String) {
     while links.count <= link { links.append(TrafficCounters()) }
     links[link] = TrafficCounters()
     relayLimit.forget(link)
+    messageBudgets.open(link, cluster: cluster)
   }
 
   /// `device` is the gateway's own number of the slice's device.

@@ -23,6 +23,9 @@ struct RelayOffers: Sendable {
   /// Returns the cost of the way from that relay on.
   func cost(from relay: Int) -> Duration? { offers[relay]?.cost }
 
+  /// The links of those gateways, in any order.
+  var relays: [Int] { Array(offers.keys) }
+
   mutating func asked(_ relay: Int) {
     offers[relay]?.unanswered += 1
     if offers[relay]?.unanswered ?? 0 > 2 { offers[relay] = nil }

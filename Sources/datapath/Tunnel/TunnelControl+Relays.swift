@@ -162,8 +162,8 @@ extension TunnelControl {
     touch(number)
     guard let link = links[number], let cost = cost(of: link, through: relay) else { return }
     if var attempt = link.initiating, attempt.phase == .hello, callsRelays(attempt, link, now) {
-      guard isNew,
-        offering(link, among: neighbours(of: number)).prefix(TunnelLimits.relays).contains(relay)
+      guard isNew else { return }
+      guard offering(link, among: link.relays.relays).prefix(TunnelLimits.relays).contains(relay)
       else { return }
       let hello = attempt.seal(.hello, keys: link.keys, crypto: crypto)
       links[number]?.initiating = attempt

@@ -83,7 +83,16 @@ extension TunnelControl {
         effects.append(.limit(session.id, datagram: limit))
       }
     }
+    links[number]?.resizeAt = .distantFuture
     guard facts != link.reported else { return }
+    // A far side can change these two with each message.
+    var resized = link.reported
+    resized?.pathLimit = facts.pathLimit
+    resized?.takesParts = facts.takesParts
+    if resized == facts, links[number]?.resizes.take(of: TunnelLimits.resizes, now: now) == false {
+      links[number]?.resizeAt = now + link.resizes.wait(for: 1, of: TunnelLimits.resizes, now: now)
+      return
+    }
     links[number]?.reported = facts
     touchedSlices.insert(link.config.id.slice)
     if facts.session != link.reported?.session {

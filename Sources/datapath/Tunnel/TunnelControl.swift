@@ -20,6 +20,7 @@ public struct TunnelControl: Sendable {
   var tags: [UInt64: Int] = [:]
   var relayAddresses: [RelayAddress: Int] = [:]
   var sparePorts = SparePorts()
+  var outer = OuterAddresses()
   /// By slot.
   var sessions: [Session?] = []
   /// Slots that a handshake or a session holds.
@@ -80,6 +81,9 @@ public struct TunnelControl: Sendable {
     var hasRelayed = false
     /// The facts from which the last report was made.
     var reported: LinkFacts?
+    var resizes = TokenBucket()
+    /// When a change of its packet size is reported that came too soon after others.
+    var resizeAt = Instant.distantFuture
     var isTouched = false
     /// When it lost its last session, or was made.
     var heldAt: Instant
@@ -204,7 +208,9 @@ public struct TunnelControl: Sendable {
     case .stream(let change):
       take(change, instant, &effects)
       tick(links.indices, instant, &effects)
-    case .tick: tick(deadlines.takeDue(instant), instant, &effects)
+    case .tick:
+      tickOuterAddresses(instant)
+      tick(deadlines.takeDue(instant), instant, &effects)
     case .stop: configure([], instant, &effects)
     }
     admitHandshakes(instant, &effects)
@@ -219,7 +225,9 @@ public struct TunnelControl: Sendable {
   // MARK: Timers
 
   /// The time at which a `tick` is due next.
-  public var nextDeadline: Instant { min(deadlines.next, calls.deadline, callers.deadline) }
+  public var nextDeadline: Instant {
+    min(deadlines.next, calls.deadline, callers.deadline, outer.deadline)
+  }
 
   /// Has a link's report and its deadline made again at the end of this input.
   mutating func touch(_ number: Int) {
@@ -243,7 +251,7 @@ public struct TunnelControl: Sendable {
     guard let link = links[number] else { return .distantFuture }
     var soonest = min(
       keepAliveDeadline(number, link), streamDeadline(link, now), punchDeadline(link),
-      seekDeadline(link), wayDeadline(link, now), reportDeadline(link))
+      seekDeadline(link), wayDeadline(link, now), reportDeadline(link), link.resizeAt)
     for id in link.sessions { soonest = min(soonest, sessions[id.slot]?.deadline ?? soonest) }
     if let handshake = link.responding {
       soonest = min(soonest, handshake.nextDeadline)

@@ -65,6 +65,12 @@ public enum TunnelLimits {
   static let unverified = TokenBucket.Limit(200, burst: 400)
   /// Authentic handshake datagrams of one link that pass although their site is above its rate.
   static let authentic = TokenBucket.Limit(20, burst: 64)
+  /// Session messages of one link, and those above that of all links of a cluster. A busy link with all its lanes
+  /// needs about 120 a second.
+  static let linkMessages = TokenBucket.Limit(150, burst: 150)
+  static let clusterMessages = TokenBucket.Limit(1_000, burst: 2_000)
+  /// Changes of a link's packet size. Each makes the gateway look at all links of the slice.
+  static let resizes = TokenBucket.Limit(10, burst: 32)
   /// Payload of the segments that packets are cut into or merged from: below this a 64 KiB packet
   /// would be thousands of them.
   public static let leastSegment = 32

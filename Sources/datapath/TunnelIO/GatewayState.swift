@@ -157,7 +157,7 @@ package struct GatewayState {
       receive.update { $0.table.setTags(tags) }
     case .openLink(let link, let id):
       links[link] = id
-      receive.update { $0.table.openLink(link) }
+      receive.update { $0.table.openLink(link, cluster: id.cluster) }
       transmit.update { $0.table.openLink(link) }
     case .open(let opening):
       open(opening)

@@ -32,36 +32,19 @@ final class WakeEvent: Sendable {
   }
 }
 
-/// What the data threads tell the control thread. Bounded: what does not fit is dropped and counted,
-/// and the far side repeats what matters.
+/// What the data threads tell the control thread.
 final class ControlInbox: Sendable {
   let event: WakeEvent
-  private let waiting = Mutex(Waiting())
-
-  private struct Waiting {
-    var inputs: [TunnelInput] = []
-    var handshakes = 0
-
-    mutating func admit(_ input: TunnelInput) -> Bool {
-      // A worker says it once for a session, and never again if it is lost.
-      if case .woken = input {} else if inputs.count >= GatewayLimits.inbox { return false }
-      if case .datagram = input {
-        guard handshakes < GatewayLimits.handshakes else { return false }
-        handshakes += 1
-      }
-      inputs.append(input)
-      return true
-    }
-  }
+  private let waiting = Mutex(ControlQueue())
 
   init() throws(GatewayError) {
     event = try WakeEvent()
   }
 
   /// Gives how many did not fit.
-  func push(_ inputs: [TunnelInput]) -> Int {
+  func push(_ inputs: [ControlQueue.Item]) -> Int {
     let dropped = waiting.withLock { waiting in
-      inputs.count { !waiting.admit($0) }
+      inputs.count { !waiting.add($0) }
     }
     event.signal()
     return dropped
@@ -69,10 +52,7 @@ final class ControlInbox: Sendable {
 
   func take() -> [TunnelInput] {
     event.drain()
-    return waiting.withLock { waiting in
-      defer { waiting = Waiting() }
-      return waiting.inputs
-    }
+    return waiting.withLock { $0.take() }
   }
 }
 

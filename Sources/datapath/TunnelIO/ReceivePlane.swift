@@ -91,7 +91,7 @@ package final class ReceivePlane: Sendable {
     }
   }
 
-  private func deliver(_ inputs: inout [TunnelInput]) {
+  private func deliver(_ inputs: inout [ControlQueue.Item]) {
     guard !inputs.isEmpty else { return }
     let dropped = inbox.push(inputs)
     inputs.removeAll(keepingCapacity: true)

@@ -146,7 +146,9 @@ struct ReceiveState: ~Copyable {
     var heard = false
     let bytes = UnsafeRawBufferPointer(content)
     let acceptance = table.accept(ticket, content: bytes, heard: &heard)
-    if heard { results.inputs.append(.heard(ticket.session, epoch: table.epoch(of: ticket))) }
+    if heard {
+      results.inputs.append(.init(.heard(ticket.session, epoch: table.epoch(of: ticket))))
+    }
     table.note(ticket, content: bytes, now: origin.now)
     if origin.relay == nil, ticket.header.flags & PacketHeader.lanePort == 0 {
       watch(ticket, origin, &results)
@@ -155,9 +157,11 @@ struct ReceiveState: ~Copyable {
     case .drop:
       return
     case .control:
+      guard table.mayTakeMessage(ticket, now: origin.now) else { return }
       // The rest is padding behind a probe.
+      let message = Array(bytes.prefix(TunnelLimits.sessionMessage))
       results.inputs.append(
-        .message(ticket.session, Array(bytes.prefix(TunnelLimits.sessionMessage))))
+        .init(.message(ticket.session, message), from: table.cluster(of: ticket)))
     case .deliver(let inner, let device, let link):
       deliver(content, inner, ticket, origin, device: device, link: link)
     case .part:
@@ -234,7 +238,8 @@ struct ReceiveState: ~Copyable {
       let place = TunnelPort.endpoint(source)
     else { return }
     sources[slot].toldAt = origin.now
-    results.inputs.append(.moved(ticket.session, from: place, at: port.end(of: source)))
+    let move = TunnelInput.moved(ticket.session, from: place, at: port.end(of: source))
+    results.inputs.append(.init(move, from: table.cluster(of: ticket)))
   }
 
   private mutating func admitHandshake(
@@ -248,10 +253,9 @@ struct ReceiveState: ~Copyable {
         || table.admitAuthentic(
           UnsafeRawBufferPointer(datagram), now: origin.now, crypto: TunnelOpenSSL.crypto)
     else { return table.count(.rateLimited) }
-    results.inputs.append(
-      .datagram(
-        Array(datagram),
-        from: origin.relay.map { .relay(link: $0) } ?? .address(source, at: port.end(of: raw))))
+    let way: TunnelSource =
+      origin.relay.map { .relay(link: $0) } ?? .address(source, at: port.end(of: raw))
+    results.inputs.append(.init(.datagram(Array(datagram), from: way)))
   }
 
   /// Writes what was merged.
@@ -280,6 +284,6 @@ struct ReceiveResults: @unchecked Sendable {
     var origin: ReceiveState.Origin
   }
 
-  var inputs: [TunnelInput] = []
+  var inputs: [ControlQueue.Item] = []
   var strays: [Stray] = []
 }

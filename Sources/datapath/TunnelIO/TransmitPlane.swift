@@ -75,13 +75,13 @@ package final class TransmitPlane: Sendable {
   func wake(of thread: Thread) -> WakeEvent { wakes[thread.rawValue] }
 
   func tell(worn session: SessionID) {
-    _ = inbox.push([.worn(session)])
+    _ = inbox.push([.init(.worn(session))])
   }
 
   /// Tells the control path of the sessions that have begun to send.
   func tellWoken() {
     let woken = state.withLock { $0.table.takeWoken() }
-    if !woken.isEmpty { _ = inbox.push(woken.map { .woken($0) }) }
+    if !woken.isEmpty { _ = inbox.push(woken.map { .init(.woken($0)) }) }
   }
 
   func fail(_ session: SessionID, _ packets: Int, _ code: Int32) {

@@ -185,11 +185,6 @@ enum GatewayLimits {
   /// too.
   static let quietTurn = 8 << 10
   static let quietTurns = 64
-  /// Inputs of the control path that wait; more are dropped and counted.
-  static let inbox = 1_024
-  /// How many of them may be handshake datagrams: a flood of those must not push out the probes and
-  /// rekeys of live sessions.
-  static let handshakes = 512
   static let devices = TunnelLimits.devices
   /// Devices with a queue for each worker; those behind them have one queue. The kernel lays out
   /// 256 for each of these devices, which takes 4 MB and more.
