@@ -22,6 +22,11 @@ public final class SimulatedNAT {
     public var filtering: Dependence
     /// How long a mapping lasts after its last outbound packet (section 4.3).
     public var lifetime: Duration
+    /// The number of routers from the site up to this one.
+    public var depth = 1
+    /// Whether it tracks a datagram that it does not let in as a flow of its own, as Linux without an input filter does.
+    /// The site's flow to that sender then gets another port.
+    public var tracksStrays = false
 
     public init(mapping: Dependence, filtering: Dependence, lifetime: Duration = .seconds(30)) {
       (self.mapping, self.filtering, self.lifetime) = (mapping, filtering, lifetime)
@@ -47,6 +52,8 @@ public final class SimulatedNAT {
     var usedAt: Instant
     /// When a packet last went to each of the filter's keys.
     var contacts: [IPEndpoint?: Instant] = [:]
+    /// When a datagram that was not let in last came from each sender.
+    var strays: [IPEndpoint: Instant] = [:]
   }
 
   public let kind: Kind
@@ -62,7 +69,13 @@ public final class SimulatedNAT {
 
   /// Returns the source that a datagram has outside.
   public func outbound(from inner: IPEndpoint, to remote: IPEndpoint, now: Instant) -> IPEndpoint {
-    let flow = Flow(inner: inner, remote: kind.mapping.key(remote))
+    var flow = Flow(inner: inner, remote: kind.mapping.key(remote))
+    if kind.tracksStrays {
+      let own = Flow(inner: inner, remote: remote)
+      let stray = ports[flow].flatMap { mappings[$0]?.strays[remote] }
+      let isTaken = stray.map { now - $0 < kind.lifetime } ?? false
+      if isTaken || ports[own].map({ isLive($0, now) }) == true { flow = own }
+    }
     let port = ports[flow].flatMap { isLive($0, now) ? $0 : nil } ?? open(flow, now)
     mappings[port]?.usedAt = now
     mappings[port]?.contacts[kind.filtering.key(remote)] = now
@@ -74,7 +87,10 @@ public final class SimulatedNAT {
     guard outer.address == address,
       let contact = mappings[outer.port]?.contacts[kind.filtering.key(remote)],
       now - contact < kind.lifetime
-    else { return nil }
+    else {
+      if kind.tracksStrays { mappings[outer.port]?.strays[remote] = now }
+      return nil
+    }
     return mappings[outer.port]?.flow.inner
   }
 

@@ -75,6 +75,23 @@ def test_routers_without_a_firewall_are_punched_too(net):
     b.wait_for_answer(size=LARGE)
 
 
+@pytest.mark.slow
+def test_two_routers_without_a_firewall_are_punched_too(net):
+    net.site("a")
+    sites = []
+    for name in "bc":
+        outer = net.router(f"{name}-outer")
+        outer.node.check(["nft", "flush chain ip router own"])
+        sites.append(net.site(name, internet.InnerRouter(net, f"{name}-inner", outer)))
+    b, c = sites
+    c.offer()
+    net.form()
+    b.wait_for_answer()
+    assert way(b, c) == "relay a"
+    wait_for_way(b, c, "udp")
+    b.wait_for_answer(size=LARGE)
+
+
 @pytest.mark.full
 def test_offices_behind_nats_that_change_ports_meet_at_a_distant_site(net):
     net.site("a", delay=0.03)

@@ -47,6 +47,34 @@ import Testing
     }
   }
 
+  /// Such a router is spoilt for 30 s by a hello that comes before its site has opened it.
+  @Test(arguments: [(1, 1, 3), (2, 2, 90), (3, 3, 150), (1, 2, 600)], 0..<3 as Range<UInt64>)
+  func sitesBehindRoutersWithoutAFilterGoDirect(
+    depths: (first: Int, second: Int, seconds: Int), seed: UInt64
+  ) throws {
+    var (first, second) = (SimulatedNAT.Kind.masquerading, SimulatedNAT.Kind.masquerading)
+    (first.depth, first.tracksStrays) = (depths.first, true)
+    (second.depth, second.tracksStrays) = (depths.second, true)
+    var network = try relayed(first, second, seed: seed)
+    network.run(for: .seconds(depths.seconds))
+    #expect(Self.isDirect(network))
+  }
+
+  @Test func theSlicesOfAPairDoNotSpoilEachOthersRounds() {
+    var kind = SimulatedNAT.Kind.masquerading
+    (kind.depth, kind.tracksStrays) = (2, true)
+    var network = SimulatedNetwork.sites(
+      behind: [nil, .router(1, kind), .router(2, kind)], seed: 1)
+    for index in 0..<3 {
+      network.gateways[index].handle(
+        .configure(SimulatedNetwork.configs(index, of: 3, slices: 3)), network.time)
+    }
+    network.talk(1, 2, for: .seconds(150), until: Self.isDirect)
+    network.run(for: .seconds(10))
+    let statuses = network.gateways[1].control.status(network.now).map(\.status)
+    #expect(statuses.allSatisfy { $0.state == .established && $0.relay == nil })
+  }
+
   @Test func symmetricNATsStayRelayedAndGetFewHellos() throws {
     var network = try relayed(.symmetric, .symmetric)
     network.recorded = []

@@ -168,6 +168,26 @@ class Router:
                                 f"th dport {{ 7946, 7900 }} dnat to {site.address}"])
 
 
+class InnerRouter:
+    """A second masquerading router, between one site and its `Router`, as a node is for a Pod."""
+
+    def __init__(self, net: "Internet", name: str, outer: Router) -> None:
+        self.node: Namespace = net.namespace(name)
+        self.uplink, self.lan = outer.uplink, f"10.42.{len(net.uplinks)}"
+        outer.attach(self.node)
+        self.node.check(["sysctl", "-qw", "net.ipv4.ip_forward=1"])
+        self.node.check(["nft", "table ip router { chain outward { type nat hook postrouting priority srcnat; "
+                                "oifname eth0 masquerade; }; }"])
+
+    def attach(self, host: Namespace) -> str:
+        """Gives the host `eth0`, and returns its address."""
+        namespaces.connect(self.node, "lan", host, "eth0")
+        self.node.ip(f"addr add {self.lan}.1/24 dev lan")
+        host.ip(f"addr add {self.lan}.2/24 dev eth0")
+        host.ip(f"route add default via {self.lan}.1")
+        return f"{self.lan}.2"
+
+
 class Site(clusters.Cluster):
     """A host with a peer. Change `settings` before it starts."""
 
@@ -243,7 +263,7 @@ class Internet(clusters.Lab):
         """With `changes_ports` each destination sees another port."""
         return Router(self, name, changes_ports)
 
-    def site(self, name: str, behind: Router | None = None, families: tuple[int, ...] = (4,),
+    def site(self, name: str, behind: Router | InnerRouter | None = None, families: tuple[int, ...] = (4,),
              delay: float | None = None) -> Site:
         """`delay` is that of a slow line, one way, in seconds."""
         site = self.clusters[name] = Site(self, name)

@@ -44,7 +44,7 @@ struct SimulatedGateway {
   /// What leaves the gateway.
   var outbox: [(bytes: [UInt8], from: IPEndpoint, to: IPEndpoint)] = []
   /// The addresses toward which it opens its NAT.
-  var openings: [IPEndpoint] = []
+  var openings: [(place: IPEndpoint, hops: Int)] = []
   /// The UDP ports of the spare ports, and the last one that was handed out.
   var spares: [Int: UInt16] = [:]
   var lastPort: UInt16 = 32_767
@@ -82,8 +82,8 @@ struct SimulatedGateway {
       if case .seal(let ticket) = transmit.admitControl(id, count: bytes.count) {
         seal(bytes, ticket, at: .address(place, from: local))
       }
-    case .openNAT(let place):
-      openings.append(place)
+    case .openNAT(let place, let hops):
+      openings.append((place, hops))
     case .renewPort(let spare):
       lastPort = lastPort == Self.port(ofLane: 0) - 1 ? 32_768 : lastPort + 1
       spares[spare] = lastPort

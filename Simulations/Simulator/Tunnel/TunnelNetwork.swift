@@ -176,9 +176,13 @@ struct SimulatedNetwork {
       gateways[index].tellWoken(time)
       let outbox = gateways[index].outbox
       gateways[index].outbox = []
-      for place in gateways[index].openings {
+      for (place, hops) in gateways[index].openings {
         let inner = gateways[index].endpoint
-        _ = nats[inner]?.outbound(from: inner, to: place, now: now)
+        guard let nat = nats[inner], hops > nat.kind.depth else { continue }
+        let source = nat.outbound(from: inner, to: place, now: now)
+        // One router is between the sites.
+        guard hops > nat.kind.depth + 1 else { continue }
+        _ = routers[place.address]?.inbound(from: source, to: place, now: now)
       }
       gateways[index].openings = []
       for (bytes, from, to) in outbox where !carry(bytes, from: index, to: to) {

@@ -12,6 +12,7 @@ struct GatewayPair: Sendable {
   var isDirect = false
   /// The end of the last turn that a link has taken in each search.
   var turns: [Search: Instant] = [:]
+  var reach = HolePunch.Reach()
 }
 
 extension TunnelControl {

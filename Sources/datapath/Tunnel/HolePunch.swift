@@ -12,6 +12,27 @@ struct HolePunch: Sendable {
   /// The least time between two rounds that the far side begins, and that side's head start in each.
   fileprivate static let spacing: Duration = .seconds(1)
 
+  /// The rounds that follow each other closely, in case that a datagram was lost.
+  fileprivate static let quickRounds = 3
+  /// The time from the start of a round until routers have forgotten it. Its hellos take 4 s, and Linux keeps a flow
+  /// without answers for 30 s (`nf_conntrack_udp_timeout`).
+  fileprivate static let forgottenAfter: Duration = .seconds(35)
+
+  /// What the links of a pair share, because routers see one flow for all of them.
+  ///
+  /// The datagram that opens a site's NATs has to pass all of them, and must not reach those of the far side. Their number
+  /// is unknown, so it goes a hop further in each round that no earlier one can spoil, and then begins again.
+  struct Reach: Sendable {
+    private static let range = 2...5
+
+    fileprivate private(set) var hops = range.lowerBound
+    fileprivate var roundAt = Instant.zero
+
+    fileprivate mutating func raise() {
+      hops = hops < Self.range.upperBound ? hops + 1 : Self.range.lowerBound
+    }
+  }
+
   fileprivate var dueAt = Instant.zero
   fileprivate var rounds = 0
   fileprivate var joinedAt: Instant?
@@ -72,6 +93,13 @@ extension TunnelControl {
   mutating func tickPunch(_ number: Int, _ now: Instant, _ effects: inout [TunnelEffect]) {
     guard let link = links[number], link.punch.dueAt <= now, let session = punchingSession(link)
     else { return }
+    if link.punch.rounds >= HolePunch.quickRounds, let last = pairs[link.remote]?.reach.roundAt,
+      now - last < HolePunch.forgottenAfter
+    {
+      let next = last + jittered(timing.punchMost)
+      links[number]?.punch.dueAt = max(next, last + HolePunch.forgottenAfter)
+      return
+    }
     schedulePunch(number, now)
     links[number]?.punch.awaitsReply = true
     let message = SessionMessage.punch(outerAddresses(now), isReply: false)
@@ -84,13 +112,21 @@ extension TunnelControl {
       link.punch.dueAt > now + timing.punchEvery
     else { return }
     links[number]?.punch.dueAt = now
+    links[number]?.punch.rounds = min(link.punch.rounds, HolePunch.quickRounds - 1)
     touch(number)
   }
 
   private mutating func schedulePunch(_ number: Int, _ now: Instant) {
     guard let link = links[number] else { return }
-    let rounds = min(link.punch.rounds, 16)
-    let pause = min(timing.punchEvery * (1 << rounds), timing.punchMost)
+    let rounds = min(link.punch.rounds, HolePunch.quickRounds)
+    if rounds == HolePunch.quickRounds, let last = pairs[link.remote]?.reach.roundAt,
+      now - last >= HolePunch.forgottenAfter
+    {
+      pairs[link.remote]?.reach.raise()
+    }
+    pairs[link.remote]?.reach.roundAt = now
+    let pause =
+      rounds + 1 < HolePunch.quickRounds ? timing.punchEvery * (1 << rounds) : timing.punchMost
     let next = nextTurn(.punch, of: link, after: pause, now)
     links[number]?.punch.dueAt = next
     links[number]?.punch.rounds = rounds + 1
@@ -124,11 +160,12 @@ extension TunnelControl {
     } else {
       // A Linux router that gets a datagram first tracks it as its own flow, and then gives ours another port. So
       // this side only opens its NAT, and calls once the far side has done so.
-      effects += targets.map { .openNAT(toward: $0) }
+      schedulePunch(number, now)
+      let hops = (pairs[link.remote]?.reach ?? HolePunch.Reach()).hops
+      effects += targets.map { .openNAT(toward: $0, hops: hops) }
       let reply = SessionMessage.punch(outerAddresses(now), isReply: true)
       effects.append(.sendMessage(session.id, reply.encoded))
       links[number]?.punch.joinedAt = now
-      schedulePunch(number, now)
       start = now + max(session.liveness.probeTimeout, HolePunch.spacing)
     }
     if !targets.isEmpty { tryBetterWay(number, at: start) }

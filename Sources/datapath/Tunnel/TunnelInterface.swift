@@ -74,8 +74,8 @@ public enum TunnelEffect: Hashable, Sendable {
   case lanes(SessionID, UInt16)
   /// Asks for `TunnelInput.traffic`, after the other effects.
   case measure(SessionID)
-  /// Sends a datagram that passes only the first router, so that a NAT there lets answers from this address in.
-  case openNAT(toward: IPEndpoint)
+  /// Sends a datagram with this time to live, so that the NATs that it passes let answers from this address in.
+  case openNAT(toward: IPEndpoint, hops: Int)
   /// Gives the spare port of this number a new UDP port, which the kernel chooses.
   case renewPort(Int)
   /// The session's packets go there from now on.

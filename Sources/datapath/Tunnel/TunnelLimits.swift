@@ -157,9 +157,9 @@ public struct TunnelTiming: Sendable {
   /// How often a relayed link asks for a shorter way, and how often a quiet pair does.
   public var seekEvery: Duration = .seconds(10)
   public var quietSeekEvery: Duration = .seconds(60)
-  /// The pause after the first round of hole punching. It doubles up to `punchMost`.
+  /// The pause after the first round of hole punching. The second is twice as long, and later ones are `punchMost`.
   public var punchEvery: Duration = .seconds(5)
-  public var punchMost: Duration = .seconds(60)
+  public var punchMost: Duration = .seconds(50)
   /// Least time for a challenge of a path to be answered.
   public var challengeLeast: Duration = .milliseconds(300)
   /// How often a larger size is tried on a path that is in use (RFC 8899 section 5.1.1: PMTU_RAISE_TIMER).

@@ -123,9 +123,9 @@ package struct GatewayState {
     case .send(let bytes, .address(let endpoint, let local)):
       note(
         sending: bytes.count, to: endpoint, port.send(bytes, to: port.raw(endpoint, from: local)))
-    case .openNAT(let endpoint):
-      // The second router drops it (RFC 1812 section 5.3.1). An empty datagram is ignored where it does arrive.
-      port.send([], to: port.raw(endpoint), hops: 2)
+    case .openNAT(let endpoint, let hops):
+      // The router at the last hop drops it (RFC 1812 section 5.3.1). An empty datagram is ignored where it does arrive.
+      port.send([], to: port.raw(endpoint), hops: .init(hops))
     case .renewPort(let spare):
       port.renew(spare)
       transmit[0].wake(of: .receiving).signal()
