@@ -51,6 +51,16 @@ def test_an_admin_works_at_one_of_two_sites_behind_nat(net):
     assert member(a, c)["heardAt"].startswith(c.uplink.address + ":")
 
 
+def test_doctor_reaches_a_site_whose_router_has_a_new_address(net):
+    a, b = net.site("a"), net.site("b", net.router("office"))
+    net.form()
+    eventually(lambda: report(a)["answered"] == 2, WAIT, "b answers the doctor at a", 1)
+    b.uplink.renumber()
+    eventually(lambda: member(a, b)["heardAt"].startswith(b.uplink.address + ":"), WAIT, "a hears b again", 0.1)
+    assert report(a)["answered"] == 2
+    assert report(b)["answered"] == 2
+
+
 def test_a_cut_between_two_sites_is_bridged_until_it_heals(net):
     _, b, c = (net.site(name) for name in "abc")
     net.form()

@@ -17,6 +17,20 @@ import Testing
     #expect(first.untried(of: members, after: members[0]) == [members[2]])
   }
 
+  @Test func aMemberThatMovesIsAskedAtOnceButNotWithoutEnd() {
+    var reachability = Reachability()
+    let (old, new) = (IPAddress(v4: 0xcb00_7101), IPAddress(v4: 0xcb00_7102))
+    let sources = [old, old, new].map { reachability.heard(other, at: $0) }
+    #expect(sources == [nil, nil, old])
+    let asks = (0..<10).map { _ in
+      _ = reachability.moved(other, now: start)
+      return reachability.failed(to: other, now: start)
+    }
+    #expect(asks.count { $0 } == Reachability.moves.burst && reachability.hasMoved(other))
+    _ = reachability.connected(from: other, now: start)
+    #expect(!reachability.hasMoved(other))
+  }
+
   @Test func aMemberThatMissesASharedAddressKeepsItsConnectionWithoutAWarning() {
     var reachability = Reachability()
     #expect(reachability.missedSharedAddress(other, now: start) == .zero)

@@ -21,6 +21,7 @@ extension PeerEngine {
         datagram.bytes, from: datagram.from, now: SystemClock.now.instant, into: &replies)
       switch opened {
       case .message(let sender, let bytes):
+        followSource(of: sender)
         deliver(bytes, from: sender)
       case .handshake: break
       case .dropped(let reason):

@@ -34,6 +34,7 @@ extension PeerEngine {
   package func query(_ node: NodeID, _ question: [UInt8], timeout: Duration) async -> [UInt8]? {
     await reply(of: node, timeout: timeout, every: .milliseconds(1500)) { id, isRepeated in
       self.sendFrame([.query(id: id, question)], to: node)
+      if isRepeated { self.askToUseConnection(node) }
       let relays = self.withPeer {
         $0.relays(to: node, isUnanswered: isRepeated, now: SystemClock.instant)
       }

@@ -6,6 +6,7 @@ internal import POSIX
 internal import Peer
 internal import Sockets
 internal import Synchronization
+internal import Wire
 
 /// Where members are, and what to do if connections come about in one direction alone.
 extension PeerEngine {
@@ -71,19 +72,51 @@ extension PeerEngine {
     guard bound.value.peer.membership.state(of: node).isPresent,
       bound.value.reachability.failed(to: node, now: SystemClock.now.instant)
     else { return }
-    send([.streamPing(Self.namingNonce)], to: node)
+    let hasMoved = bound.value.reachability.hasMoved(node)
+    send([.streamPing(hasMoved ? Self.movedNonce : Self.namingNonce)], to: node)
+  }
+
+  /// Makes a member that cannot be called use its connection. Only that reopens a router which has forgotten the flow.
+  func askToUseConnection(_ node: NodeID) {
+    guard bound.value.reachability.isClosed(node) else { return }
+    sendDatagram([.streamPing(Self.namingNonce)], to: node)
+  }
+
+  /// Replaces the connections of a member whose datagrams come from a new address.
+  ///
+  /// Behind NAT a member does not see that its outer address has changed, and TCP needs many seconds to notice.
+  func followSource(of node: NodeID) {
+    guard let new = bound.value.sessions.lastSource(of: node)?.address,
+      bound.value.siblings.current?.includes(new) != true,
+      let old = bound.value.reachability.heard(node, at: new)
+    else { return }
+    let streams = bound.value.streams.filter { $0.value.node == node }
+    let left = streams.filter { $0.value.remote == old }.keys
+    let published = endpoints(of: node).map(\.address)
+    guard !left.isEmpty, !streams.values.contains(where: { $0.remote == new }),
+      !(published.contains(old) && published.contains(new)),
+      bound.value.reachability.moved(node, now: SystemClock.instant)
+    else { return }
+    for stream in left { transports.withLock { $0 }?.streams.doubt(stream) }
+    if bound.value.reachability.isClosed(node) { askToConnect(node) }
+    dial(node)
   }
 
   /// Marks the request of a peer that names the peer that it calls. Earlier releases send 0.
   private static let namingNonce: UInt32 = 1
+  /// The same, from a peer that sees the asked one at another address than its connection has.
+  private static let movedNonce: UInt32 = 2
 
   /// A member cannot connect to this peer.
   func wasAskedToConnect(by node: NodeID, nonce: UInt32) {
     let now = SystemClock.now.instant
+    if nonce == Self.movedNonce { dial(node) }
     if sharesAddress {
       // A call without a name may have reached a sibling, and any call fails while a sibling restarts.
       let duration = bound.value.reachability.missedSharedAddress(node, now: now)
-      guard nonce == Self.namingNonce, duration >= Reachability.sharedAddressGrace else { return }
+      guard [Self.namingNonce, Self.movedNonce].contains(nonce),
+        duration >= Reachability.sharedAddressGrace
+      else { return }
     }
     guard bound.value.reachability.reported(by: node, now: now) else { return }
     logger.warning(

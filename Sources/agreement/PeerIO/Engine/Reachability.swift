@@ -19,6 +19,16 @@ struct Reachability {
   /// How long calls to a shared address may fail without a warning: the time for a load balancer to drop a dead Pod.
   static let sharedAddressGrace: Duration = .seconds(60)
 
+  /// How often a member's new address leads to a new connection. Some members send from several addresses in turn.
+  static let moves = TokenBucket.Limit(1, per: .seconds(60), burst: 3)
+
+  private struct Source {
+    var address: IPAddress
+    var moves = TokenBucket()
+    /// No connection has come about since the address changed.
+    var hasMoved = false
+  }
+
   private struct Closed {
     var askAt: Instant
     var askInterval = Reachability.firstAskInterval
@@ -32,6 +42,9 @@ struct Reachability {
   private var reports: [NodeID: Instant] = [:]
   /// Members whose calls to a shared address have not reached this peer, with their first and last request.
   private var misses: [NodeID: (first: Instant, last: Instant)] = [:]
+
+  /// Where the datagrams of members come from.
+  private var sources: [NodeID: Source] = [:]
 
   /// Members that this peer has dialled since it started.
   private var dialled: Set<NodeID> = []
@@ -56,7 +69,32 @@ struct Reachability {
     return true
   }
 
+  /// Whether the last call to a member has failed.
+  func isClosed(_ node: NodeID) -> Bool { closed[node] != nil }
+
+  /// Notes the source of a member's datagram.
+  ///
+  /// - Returns: the source before, if that was another.
+  mutating func heard(_ node: NodeID, at address: IPAddress) -> IPAddress? {
+    let old = exchange(&sources[node, default: Source(address: address)].address, with: address)
+    return old == address ? nil : old
+  }
+
+  /// A member has left the address of its connections.
+  ///
+  /// - Returns: whether to replace them.
+  mutating func moved(_ node: NodeID, now: Instant) -> Bool {
+    guard sources[node]?.moves.take(of: Self.moves, now: now) == true else { return false }
+    sources[node]?.hasMoved = true
+    closed[node]?.askAt = now
+    closed[node]?.askInterval = Self.firstAskInterval
+    return true
+  }
+
+  func hasMoved(_ node: NodeID) -> Bool { sources[node]?.hasMoved ?? false }
+
   mutating func connected(to node: NodeID) {
+    sources[node]?.hasMoved = false
     dialled.insert(node)
     closed[node] = nil
   }
@@ -85,6 +123,7 @@ struct Reachability {
     closed[node]?.askAt = now
     closed[node]?.askInterval = Self.firstAskInterval
     misses[node] = nil
+    sources[node]?.hasMoved = false
     return reports.removeValue(forKey: node) != nil && reports.isEmpty
   }
 
@@ -111,6 +150,7 @@ struct Reachability {
 
   mutating func retain(now: Instant, _ isMember: (NodeID) -> Bool) {
     dialled = dialled.filter(isMember)
+    sources = sources.filter { isMember($0.key) }
     closed = closed.filter { isMember($0.key) }
     reports = reports.filter { isMember($0.key) && now < $0.value }
     misses = misses.filter { isMember($0.key) && now - $0.value.last < Self.reportLifetime }

@@ -28,6 +28,8 @@ final class StreamConnection {
   var closure: StreamClosure?
   var deadline: Scheduled<Void>?
   var lastUsed: NIODeadline = .now()
+  /// The far end seems to have left its address, and has sent no frame since.
+  var isDoubted = false
   var waitingBytes = 0
   var receivedBytes = 0
   var receivedFrames = 0

@@ -36,12 +36,13 @@ extension StreamHub {
   }
 
   /// Of several connections both ends take the one that the smaller NodeID opened, and of those the
-  /// newest: the other becomes idle.
+  /// newest: the other becomes idle. A doubted one is the last choice.
   private func connection(to node: NodeID) -> StreamConnection? {
     let open = (links[node]?.connections ?? []).compactMap { connections[$0] }
       .filter { $0.phase == .open && $0.closure == nil }
     let preferred: StreamDirection = me < node ? .outbound : .inbound
-    return open.last { $0.direction == preferred } ?? open.last
+    let sound = open.filter { !$0.isDoubted }
+    return sound.last { $0.direction == preferred } ?? sound.last ?? open.last
   }
 
   /// A peer for which nothing waits always gets a frame, however much waits for peers that do not read.
@@ -224,6 +225,7 @@ extension StreamHub {
   func received(_ frame: [UInt8], on connection: StreamConnection) {
     guard let identity = connection.identity else { return }
     markUsed(connection)
+    connection.isDoubted = false
     if connection.isStranger {
       connection.receivedFrames += 1
       // A compressed frame counts with its decompressed size.

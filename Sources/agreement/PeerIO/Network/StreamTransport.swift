@@ -112,6 +112,11 @@ public final class StreamTransport: Sendable {
     hub.loop.execute { self.hub.trustChanged() }
   }
 
+  /// Prefers the peer's other connections until a frame comes on this one.
+  func doubt(_ stream: StreamID) {
+    hub.loop.execute { self.hub.connections[stream]?.isDoubted = true }
+  }
+
   /// Ends the connections of addresses that the host has lost.
   func addressesChanged() {
     hub.loop.execute {
