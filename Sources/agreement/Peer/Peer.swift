@@ -34,6 +34,9 @@ public struct Peer: Sendable {
   var unstored: Set<Digest> = []
   /// What this cluster's reconcilers want, by register; written again when the state differs.
   var wanted: [RegisterName: Value?] = [:]
+  /// Whether a quota has refused one of them since the last compaction.
+  var lacksRoom = false
+  var waitingFloors: [WaitingFloor] = []
   /// This peer's part of its cluster's record.
   var record: ClusterInfo?
   /// `nil` until the platform has looked. The published networks stay meanwhile.
@@ -194,6 +197,7 @@ public struct Peer: Sendable {
       overlayDue = now.instant + Self.overlayInterval
       refreshHolders(now: now, effects: &effects)
       settleConflicts(now: now, effects: &effects)
+      expireFloors(now: now, effects: &effects)
       compact(now: now, effects: &effects)
       forwarding.prune(now: now.instant)
     }

@@ -177,6 +177,7 @@ extension Peer {
     for scope in held.keys.sorted() where next[scope] == nil {
       antiEntropy.handle(.scopeDropped(scope), source: state, now: now, effects: &out)
       dissemination.handle(.scopeDropped(scope), source: state, now: now, effects: &out)
+      wanted = wanted.filter { $0.key.scope != scope }
     }
     held = next
     heldScopes = next.keys.sorted()

@@ -101,13 +101,14 @@ extension Peer {
   /// Below the bound of 256: shards of 100 endpoints must fit into 64 KiB too.
   static let writesPerChangeset = 16
 
-  private func mayWrite(_ scope: Scope) -> Bool {
+  func mayWrite(_ scope: Scope) -> Bool {
     switch scope {
     case .clusterset: true
     case .slice(let name): state.members(of: name).contains(configuration.cluster)
     }
   }
 
+  /// If a quota refuses the writes, those that need no new room go alone, and at last the deletions.
   private mutating func publish(
     _ writes: [(path: String, value: Value?)], scope: Scope, under grant: Digest, now: Now,
     effects: inout [Effect]
@@ -118,44 +119,35 @@ extension Peer {
     draft.writes = writes.compactMap { path, value in
       state.write(path, value, scope: scope, author: author, after: void[path])
     }
-    guard !draft.writes.isEmpty else { return }
-    publish(draft, now: now, effects: &effects)
+    guard !draft.writes.isEmpty,
+      case .refused(.overQuota) = publish(draft, now: now, effects: &effects)
+    else { return }
+    lacksRoom = true
+    overlayDue = min(overlayDue, now.instant + Self.urgentCompactionDelay)
+    var rest = writes.filter { !state.grows($0.path, to: $0.value, scope: scope) }
+    if rest.count == writes.count { rest.removeAll { $0.value != nil } }
+    guard rest.count < writes.count else { return }
+    publish(rest, scope: scope, under: grant, now: now, effects: &effects)
   }
 
   mutating func draft(_ scope: Scope, under grant: Digest, now: Now) -> Changeset {
-    Changeset(
+    // The floor is later than the clock if that was set back after a compaction.
+    let (time, floor) = (clock.next(now: now), state.ownFloor(under: grant, scope: scope))
+    return Changeset(
       id: .zero, body: [], endorsements: [], clusterSet: configuration.genesis.id, scope: scope,
-      under: grant, author: configuration.signer.publicKey, time: clock.next(now: now))
+      under: grant, author: configuration.signer.publicKey,
+      time: floor == .max ? time : max(time, floor))
   }
 
   /// Signs and takes a changeset of this peer's own.
-  private mutating func publish(_ draft: Changeset, now: Now, effects: inout [Effect]) {
+  mutating func publish(_ draft: Changeset, now: Now, effects: inout [Effect]) -> IngestOutcome {
     var changeset = configuration.seal(draft)
     changeset.endorsements = [
       Endorsement(
         key: changeset.author, signature: configuration.signer.sign(changeset.signedBytes))
     ]
-    let verdicts = take([changeset], from: nil, .pushed, now: now, effects: &effects)
-    if let refused = verdicts.first, refused.outcome.isWorthReporting {
-      effects.append(.event(.cannotPublish(refused.outcome.sentence)))
-    }
-  }
-
-  /// Own changesets that show nowhere any more before they are worth a compaction.
-  static let compactionGain = 16
-
-  /// Signs the oldest of its own live writes again, where that lets enough deletions be forgotten.
-  mutating func compact(now: Now, effects: inout [Effect]) {
-    guard let grant = ownGrant else { return }
-    for scope in held.keys.sorted() where mayWrite(scope) && knowsOwnWrites(scope) {
-      guard
-        let step = state.compaction(
-          under: grant, scope: scope, now: reading(now: now), gaining: Self.compactionGain)
-      else { continue }
-      var draft = self.draft(scope, under: grant, now: now)
-      draft.writes = step.writes
-      draft.floors = [step.floor]
-      publish(draft, now: now, effects: &effects)
-    }
+    let outcome = take([changeset], from: nil, .pushed, now: now, effects: &effects)[0].outcome
+    if outcome.isWorthReporting { effects.append(.event(.cannotPublish(outcome.sentence))) }
+    return outcome
   }
 }

@@ -109,7 +109,9 @@ extension Peer {
       }
     }
     perform(out, now: now, effects: &effects)
-    if !changes.grants.isEmpty { sync(.grantsChanged, now: now, effects: &effects) }
+    if !changes.grants.isEmpty || changes.toStore.contains(where: { !$0.floors.isEmpty }) {
+      sync(.grantsChanged, now: now, effects: &effects)
+    }
     // Also without a register: a grant or a new root is in force only after the platform has reconciled.
     if !changes.registers.isEmpty || !changes.toStore.isEmpty {
       effects.append(.registersChanged(changes.registers))
@@ -241,9 +243,11 @@ extension Peer {
           reliable ? .frame(to: to, .sync(message)) : .datagram(to: to, [.sync(message)]))
         relay([message], to: to, isReliable: reliable, now: now.instant, effects: &effects)
       case .deliver(let changesets, let from, let arrival):
-        _ = take(changesets, from: from, arrival, now: now, effects: &effects)
+        let ready = withoutPrematureFloors(changesets, from: from, arrival, now: now)
+        _ = take(ready, from: from, arrival, now: now, effects: &effects)
       case .event(let event):
         if case .sessionEnded(let report) = event {
+          takeFloors(after: report, now: now, effects: &effects)
           recover(report, now: now, effects: &effects)
         }
         effects.append(.event(.sync(event)))

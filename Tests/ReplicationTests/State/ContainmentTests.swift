@@ -20,19 +20,47 @@ import Testing
       }
     }
     let now = HybridTime(milliseconds: 2_000)
-    let step = try #require(
-      world.test.state.compaction(under: world.euGrant.id, scope: .clusterset, now: now))
-    #expect(step.floor.time <= now)
-    let floor = world.eu.make(under: world.euGrant.id, time: now) {
-      $0.writes = step.writes
-      $0.floors = [step.floor]
+    let steps = world.test.state.compaction(under: world.euGrant.id, scope: .clusterset, now: now)
+    let floor = try #require(steps.first?.floors.first)
+    #expect(floor.time <= now)
+    for step in steps {
+      let changeset = world.eu.make(under: world.euGrant.id, time: step.time) {
+        ($0.writes, $0.floors) = (step.writes, step.floors)
+      }
+      #expect(world.test.take(changeset) == .accepted)
     }
-    #expect(world.test.take(floor) == .accepted)
     let next = world.eu.write(
       "cluster/eu/next", 1, in: world.test.state, under: world.euGrant.id, at: 2_001)
     #expect(world.test.take(next) == .accepted)
     #expect(world.test.state.value("cluster/eu/next") == 1)
     #expect(world.test.state.shown(.clusterset).count == 2)
+  }
+
+  /// Deletions of registers that never were free nothing, and a key that is above its quota can still revoke.
+  @Test func whatPassesAFullQuotaIsBounded() throws {
+    var limits = StateLimits()
+    limits.quota.bytes = 64 << 10
+    var world = SmallWorld(limits: limits)
+    func fill(_ test: inout TestState, _ admin: Author, under grant: Digest, _ value: Value?) -> Int
+    {
+      var accepted = 0
+      for number in 0..<200 {
+        let write = admin.blindWrite(
+          "slice/s/\(value == nil)\(number)", value, under: grant, at: 10)
+        if test.take(write, from: .client) == .accepted { accepted += 1 }
+      }
+      return accepted
+    }
+    let (admin, grant) = (world.admin, world.adminGrant.id)
+    let values = fill(&world.test, admin, under: grant, 1)
+    #expect(values < 200)
+    let revocation = world.admin.floor(
+      world.euGrant.id, below: nil, under: world.adminGrant.id, at: 11)
+    #expect(world.test.take(revocation, from: .client) == .accepted)
+    let deletions = fill(&world.test, admin, under: grant, nil)
+    #expect((1..<200).contains(deletions))
+    let use = try #require(world.test.state.quotasOfGrants(now: 0).first { $0.kind == .memory })
+    #expect(use.isFull && use.used <= 2 * use.limit && use.grant == world.adminGrant.id)
   }
 
   @Test func whoGrantsSharesItsMemory() {

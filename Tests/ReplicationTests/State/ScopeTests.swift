@@ -81,21 +81,20 @@ struct ScopeTests {
     let before = world.test.state.shown(Self.blue)
     #expect(before.count == 20 && world.test.state.comparedCount(Self.blue) == 200)
     var steps = 0
-    func step() -> ResigningStep? {
+    func next() -> [CompactionStep] {
       world.test.state.compaction(
         under: world.euGrant.id, scope: Self.blue, now: HybridTime(milliseconds: time + 1))
     }
-    while let step = step() {
-      steps += 1
-      time += 1
-      let compact = world.eu.make(under: world.euGrant.id, at: time, scope: Self.blue) {
-        $0.writes = step.writes
-        $0.floors = [step.floor]
+    while steps <= 10, case let round = next(), !round.isEmpty {
+      for step in round {
+        steps += 1
+        let compact = world.eu.make(under: world.euGrant.id, time: step.time, scope: Self.blue) {
+          ($0.writes, $0.floors) = (step.writes, step.floors)
+        }
+        #expect(!world.test.state.isPrematureFloor(compact))
+        #expect(world.test.take(compact) == .accepted)
+        #expect(world.test.state.shown(Self.blue) == before)
       }
-      world.test.changes = StateChanges()
-      #expect(world.test.take(compact) == .accepted)
-      #expect(world.test.state.shown(Self.blue) == before)
-      if steps > 10 { break }
     }
     #expect(steps > 0 && steps <= 5)
     #expect(world.test.state.comparedCount(Self.blue) < 60)

@@ -48,7 +48,7 @@ public struct AntiEntropy: Sendable {
     case restored(Scope, ScopeIndex)
     /// The state refuses these, as their author has used up its quota: fetching them again would be in vain.
     case refused(Scope, [Digest])
-    /// Quotas may have changed.
+    /// Quotas may have changed, or a floor has made room.
     case grantsChanged
     /// Who else holds a scope now: admitted, and a member of it. Begins to hold it, too.
     case holders(Scope, Holders)

@@ -99,14 +99,6 @@ struct FloorGroup: Sendable {
     }
   }
 
-  /// How many floors of an author would be in effect beside another one of that author.
-  func count(beside floor: Floor, by author: PublicKey, _ rules: CountingRules) -> Int {
-    var steps = 0
-    return entries.count {
-      !$0.isReplaced && $0.author == author && !Self.isStrict(floor, as: $0.floor, rules, &steps)
-    }
-  }
-
   private static func isNewer(_ a: Entry, _ b: Entry, _ rules: CountingRules) -> Bool {
     if rules.newerFloorsReplace { return (a.time, a.id) > (b.time, b.id) }
     return (a.floor.time, -a.floor.keep.count, a.id) > (b.floor.time, -b.floor.keep.count, b.id)

@@ -14,8 +14,11 @@ struct FloorSet: Sendable {
   private var keepers: [Keeper] = []
   /// Who carries a floor above all time: nothing new ever lives under the grant.
   private(set) var end: Digest?
+  /// The greatest time of a floor.
+  private(set) var highest: HybridTime = .zero
 
   mutating func insert(time: HybridTime, keep: [Digest], carrier: Digest) {
+    highest = max(highest, time)
     if time == .max { end = end.map { min($0, carrier) } ?? carrier }
     if !keep.isEmpty {
       keepers.append(Keeper(time: time, keep: keep, carrier: carrier))
@@ -99,6 +102,11 @@ struct GrantUsage: Sendable {
   var bytes = 0
   /// The same of all who have their rights from this subject, without clusters.
   var grantedBytes = 0
+  /// Held bytes that were taken above the quota, less those freed since.
+  var overdraft = 0
+  /// What the last changeset asked for that a quota refused.
+  var refusedBytes = 0
+  var refusedRegisters = 0
   /// Held bytes of void changesets.
   var voidBytes = 0
   /// Slices of all who have their rights from this subject, with the registers that make them.

@@ -30,17 +30,20 @@ extension Value {
   }
 }
 
+extension Write {
+  /// The write itself, and its register's record, path and place in the indexes.
+  var heldBytes: Int {
+    384 + 2 * Value.heapBytes(ofString: path) + (value?.heldBytes ?? 0)
+      + Value.heapBytes(context.entries.count * MemoryLayout<VersionVector.Entry>.stride)
+  }
+}
+
 extension Changeset {
   /// The approximate space that the changeset takes in memory while the state holds it, in bytes.
   public var heldBytes: Int {
     var total = 768 + Value.heapBytes(body.count) + Value.heapBytes(ofString: message)
     total += endorsements.count * MemoryLayout<Endorsement>.stride
-    for write in writes {
-      // The write itself, and its register's record, path and place in the indexes.
-      total += 384 + 2 * Value.heapBytes(ofString: write.path) + (write.value?.heldBytes ?? 0)
-      total += Value.heapBytes(
-        write.context.entries.count * MemoryLayout<VersionVector.Entry>.stride)
-    }
+    for write in writes { total += write.heldBytes }
     for floor in floors { total += 384 + 2 * Value.heapBytes(floor.keep.count * 32) }
     if grant != nil || rootChange != nil { total += 1_024 }
     return total + Value.heapBytes((rootChange?.keep.count ?? 0) * 64)

@@ -205,10 +205,13 @@ public struct ReplicatedState: Sendable {
     from source: ChangesetSource, now: Now, changes: inout StateChanges
   ) -> IngestOutcome {
     let rejudged = engine.rejudged
+    let compacted = self.compacted(by: changeset)
+    let losesNothing = compacted.allSatisfy { remains(of: $0).isDead }
     let slot = engine.insert(changeset, scope: scope, parent: parent)
     if source == .store { engine.held[Int(slot)].status.insert(.stored) }
     latestTime = max(latestTime, changeset.time)
     settle(now, &changes)
+    if losesNothing { shortenGrace(of: compacted) }
     if source != .store { noteRejudged(engine.rejudged - rejudged, parent, now) }
     guard engine.slots[changeset.id] == slot else {
       return source == .client && index.isOvertaken(changeset, scope, engine)

@@ -31,6 +31,19 @@ extension ReplicatedState {
     }
   }
 
+  /// Lets void changesets go early: there is nothing in them to rescue.
+  mutating func shortenGrace(of slots: [Slot]) {
+    let cut =
+      limits.graceMilliseconds - min(limits.compactedGraceMilliseconds, limits.graceMilliseconds)
+    for slot in slots {
+      let since = engine.held[Int(slot)].idleSince
+      guard since > cut else { continue }
+      idle.remove(IdleSlot(since: since, slot: slot))
+      idle.insert(IdleSlot(since: since - cut, slot: slot))
+      engine.held[Int(slot)].idleSince = since - cut
+    }
+  }
+
   mutating func countVoid(_ entry: HeldChangeset, _ sign: Int) {
     voidBytes += sign * entry.box.bytes
     engine.grants[Int(entry.parent)].usage.voidBytes += sign * entry.box.bytes

@@ -13,6 +13,9 @@ public struct StateLimits: Hashable, Sendable {
   public var voidBytesPerGrant = 4 << 20
   /// How long void changesets stay for audit and rescue.
   public var graceMilliseconds: UInt64 = 7 * 24 * 3_600 * 1_000
+  /// How long those stay that showed in no register when a compaction voided them. A new write to such a register
+  /// replaces them at peers that lack the floor.
+  public var compactedGraceMilliseconds: UInt64 = 30_000
   /// A quota of fewer changesets a minute counts as this: what waits for its turn has to come to every peer.
   public var leastChangesetsPerMinute = 600
   /// Changesets that one subject, with those whom it grants something, can make peers judge again at once by revoking
@@ -62,6 +65,4 @@ public struct StateLimits: Hashable, Sendable {
   public static let counter: UInt64 = 1 << 53
   /// IDs that a floor can keep, so that its changeset stays within `Changeset.maximumBytes`.
   public static let keepIDs = 1_900
-  /// Writes that are signed again in one compaction step.
-  public static let compactionBatch = 64
 }
