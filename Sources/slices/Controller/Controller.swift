@@ -211,6 +211,7 @@ public struct Controller: Sendable {
       return endPass(now: now)
     }
     let changed = exports.update(services, local, observation, now: now.instant)
+    if peer.standing == .confirmed { exports.forgetFormerSlices(view) }
     // An address must be on disk before any node or cluster learns of it.
     if let allocators = exports.unsavedAllocators() { effects.append(.persist(allocators)) }
     let gatewayWrites = records.gatewayWrites(local, observation, resolved, now: now.wall)

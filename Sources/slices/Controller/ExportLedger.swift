@@ -49,6 +49,7 @@ struct ExportLedger: Sendable {
   private var standInEnds: [ServiceName: Instant] = [:]
   /// The services whose registers have to be compared.
   private var uncompared = Changes<ServiceName>.all
+  private var open = OpenWrites()
 
   init(cluster: String, allocators: [String: AddressAllocator]) {
     self.cluster = cluster
@@ -67,6 +68,13 @@ struct ExportLedger: Sendable {
   /// Returns the allocators if they changed since the last call.
   mutating func unsavedAllocators() -> [String: AddressAllocator]? {
     exchange(&savedAllocators, with: allocators) == allocators ? nil : allocators
+  }
+
+  /// Gives up the addresses in slices that this cluster has left. The view must not be of an old state.
+  mutating func forgetFormerSlices(_ view: ClustersetView) {
+    for slice in allocators.keys where view.slices[slice]?.member(cluster) == nil {
+      allocators[slice] = nil
+    }
   }
 
   // MARK: The endpoints to serve
@@ -284,8 +292,9 @@ struct ExportLedger: Sendable {
       guard let entry = entries[service] else { continue }
       exports[entry.slice, default: []].append(publishable(entry, view, now: now.instant))
     }
-    return ServiceExportReconciler.writes(
+    let writes = ServiceExportReconciler.writes(
       exports, view, cluster: cluster, only: services, observed: source, now: now.wall)
+    return open.completing(writes, of: services, view, source)
   }
 
   private mutating func publishable(_ entry: Entry, _ view: ClustersetView, now: Instant)

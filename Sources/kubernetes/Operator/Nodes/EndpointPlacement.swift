@@ -81,7 +81,10 @@ struct EndpointPlacement: Sendable {
       }
       guard old != new else { continue }
       endpoints[service] = new.isEmpty ? nil : new
-      for node in Set(old.map(\.endpoint.node)) { servicesByNode[node]?.remove(service) }
+      for node in Set(old.map(\.endpoint.node)) {
+        servicesByNode[node]?.remove(service)
+        if servicesByNode[node]?.isEmpty == true { servicesByNode[node] = nil }
+      }
       for node in Set(new.map(\.endpoint.node)) {
         servicesByNode[node, default: []].insert(service)
       }

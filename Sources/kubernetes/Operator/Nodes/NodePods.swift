@@ -63,6 +63,7 @@ struct NodePods: Sendable {
     guard old != new else { return [] }
     if let old {
       byNode[old.node]?.remove(key)
+      if byNode[old.node]?.isEmpty == true { byNode[old.node] = nil }
       for address in old.addresses where places[address] == key { places[address] = nil }
     }
     pods[key] = new
