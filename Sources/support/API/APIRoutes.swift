@@ -268,7 +268,7 @@ struct HealthRoutes: Sendable {
       return try Response.json(readiness, status: isReady ? .ok : .serviceUnavailable)
     }
     router.get("metrics") { _, _ in
-      Response.text(metrics.current(), mediaType: PrometheusText.mediaType)
+      Response.text(await metrics.prepared(), mediaType: PrometheusText.mediaType)
     }
   }
 }

@@ -22,6 +22,38 @@ import Testing
     #expect(fresh.current(at: .zero).contains("a_total 1\n"))
   }
 
+  @Test func collectedSeriesEndWithWhatTheyDescribe() {
+    let registry = MetricsRegistry(seriesLimit: 2)
+    let day = registry.counter("day_total", help: "")
+    registry.collect {
+      $0.counter("sent_total", help: "", labels: ["service": "s\(day.value)"]).raise(to: 7)
+    }
+    for number in 0..<5 {
+      let lines = text(registry).split(separator: "\n").filter { $0.hasPrefix("sent_total") }
+      #expect(lines == ["sent_total{service=\"s\(number)\"} 7"])
+      day.increment()
+    }
+  }
+
+  @Test func aScrapeWaitsForPreparedValuesButNotForEver() async {
+    let registry = MetricsRegistry()
+    registry.prepare { registry in
+      await Task.yield()
+      registry.counter("reads_total", help: "").increment()
+    }
+    let metrics = MetricsText(registry, lifetime: .zero)
+    for count in 1...2 { #expect(await metrics.prepared().contains("reads_total \(count)\n")) }
+    let stall = AsyncStream<Void>.makeStream()
+    let stalled = MetricsRegistry()
+    stalled.prepare { registry in
+      for await _ in stall.stream {}
+      registry.counter("late_total", help: "").increment()
+    }
+    await stalled.runPreparations(patience: .milliseconds(10))
+    #expect(text(stalled) == "")
+    stall.continuation.finish()
+  }
+
   @Test func expositionFollowsTheFormat() {
     let registry = MetricsRegistry()
     registry.counter("b_total", help: "Things.\nMore \\ things.", labels: ["kind": "x\"y\\z\nw"])

@@ -24,6 +24,7 @@ public final class MetricsRegistry: Sendable {
   private struct State: Sendable {
     var families: [String: Family] = [:]
     var collectors: [@Sendable (MetricsRegistry) -> Void] = []
+    var preparations: [@Sendable (MetricsRegistry) async -> Void] = []
   }
 
   /// Label sets of one family. Further ones share a series whose labels are all `other`, so that
@@ -135,18 +136,44 @@ public final class MetricsRegistry: Sendable {
   }
 
   /// Registers a function that runs before each exposition, to set values that are read rather than counted.
+  ///
+  /// It gets an empty registry for that exposition alone, so the series of things that are gone end with them.
   public func collect(_ collector: @escaping @Sendable (MetricsRegistry) -> Void) {
     state.withLock { $0.collectors.append(collector) }
   }
 
+  /// Registers a function that sets values for which it has to wait. It gets this registry.
+  public func prepare(_ preparation: @escaping @Sendable (MetricsRegistry) async -> Void) {
+    state.withLock { $0.preparations.append(preparation) }
+  }
+
   // MARK: Reading them
+
+  /// Runs the functions of `prepare`. After `patience` it returns without them, so that a stalled process can be scraped.
+  func runPreparations(patience: Duration) async {
+    let preparations = state.withLock { $0.preparations }
+    guard !preparations.isEmpty else { return }
+    let end = AsyncStream<Void>.makeStream()
+    Task {
+      for preparation in preparations { await preparation(self) }
+      end.continuation.finish()
+    }
+    let timer = Task {
+      try? await Task.sleep(for: patience)
+      end.continuation.finish()
+    }
+    for await _ in end.stream {}
+    timer.cancel()
+  }
 
   /// All families, ascending by name, after the collectors have run.
   func families() -> [(name: String, family: Family)] {
-    for collector in state.withLock({ $0.collectors }) { collector(self) }
-    return state.withLock { state in
-      state.families.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+    let collected = MetricsRegistry(seriesLimit: seriesLimit)
+    for collector in state.withLock({ $0.collectors }) { collector(collected) }
+    let all = state.withLock { $0.families }.merging(collected.state.withLock { $0.families }) {
+      kept, _ in kept
     }
+    return all.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
   }
 
   /// `[a-zA-Z_:][a-zA-Z0-9_:]*`; labels without colons.
