@@ -112,6 +112,8 @@ actor GatewayReporter {
     let agent = NodeStatus.read(forDocument: document) ?? NodeStatus()
     let services = status.exported(by: subject?.cluster ?? "")
     let isNewPlanInForce = known.values.contains { $0.plan != status.plan } && isCurrent(agent)
+    let present = Set(status.tunnels.map(Self.key))
+    counts = counts.filter { present.contains($0.key) }
     let tunnels = Dictionary(grouping: status.tunnels, by: \.slice)
     for slice in known.keys {
       known[slice]?.isSilent = false
@@ -141,9 +143,13 @@ actor GatewayReporter {
     }
   }
 
+  private static func key(_ tunnel: TunnelStatus) -> String {
+    "\(tunnel.slice)/\(tunnel.cluster)/\(tunnel.replica)"
+  }
+
   private func measured(_ tunnel: TunnelStatus, _ now: Instant) -> TunnelReport {
     var report = TunnelReport(tunnel)
-    let key = "\(tunnel.slice)/\(tunnel.cluster)/\(tunnel.replica)"
+    let key = Self.key(tunnel)
     let (sent, received) = (
       report.figures[.sentBytes] ?? 0, report.figures[.receivedBytes] ?? 0
     )

@@ -30,6 +30,8 @@ public final class DNSServer: Sendable {
     var channels: [any Channel] = []
     /// Listened at for datagrams, where all addresses of the host are asked for.
     var each: Set<IPEndpoint> = []
+    /// The sockets of those that are bound.
+    var sockets: [IPEndpoint: any Channel] = [:]
   }
 
   private let wildcards = Mutex<[IPEndpoint]>([])
@@ -158,21 +160,30 @@ public final class DNSServer: Sendable {
     }
   }
 
-  /// Listens at each address that the host has now, for 0.0.0.0 and ::. An answer leaves from the address that was asked
-  /// only if its socket has that address.
+  /// Listens at each address that the host has now, and at no former one, for 0.0.0.0 and ::. An answer leaves from the
+  /// address that was asked only if its socket has that address.
   public func followAddresses() async {
-    for wildcard in wildcards.withLock({ $0 }) {
-      for address in HostNetworks.addresses(wildcard.address.family) {
-        let endpoint = IPEndpoint(address, port: wildcard.port)
-        let bound = state
-        let isNew = try? await loop.submit { bound.value.each.insert(endpoint).inserted }.get()
-        guard isNew == true else { continue }
-        do {
-          try await bindDatagrams(endpoint)
-        } catch {
-          // Tentative, or another server's. It is tried again.
-          _ = try? await loop.submit { bound.value.each.remove(endpoint) }.get()
-        }
+    let present = wildcards.withLock { $0 }.flatMap { wildcard in
+      HostNetworks.addresses(wildcard.address.family).map { IPEndpoint($0, port: wildcard.port) }
+    }
+    let bound = state
+    loop.execute {
+      for (endpoint, socket) in bound.value.sockets where !present.contains(endpoint) {
+        bound.value.sockets[endpoint] = nil
+        bound.value.each.remove(endpoint)
+        bound.value.channels.removeAll { $0 === socket }
+        socket.close(promise: nil)
+      }
+    }
+    for endpoint in present {
+      let isNew = try? await loop.submit { bound.value.each.insert(endpoint).inserted }.get()
+      guard isNew == true else { continue }
+      do {
+        let socket = try await bindDatagrams(endpoint)
+        try await loop.submit { bound.value.sockets[endpoint] = socket }.get()
+      } catch {
+        // Tentative, or another server's. It is tried again.
+        _ = try? await loop.submit { bound.value.each.remove(endpoint) }.get()
       }
     }
   }
