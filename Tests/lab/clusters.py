@@ -253,12 +253,17 @@ class Cluster:
         finally:
             connection.close()
 
-    def metric(self, name, labels=".*"):
-        """The sum of a metric over its labels, or over those that match."""
+    def metrics(self) -> str:
+        """The text of a scrape."""
         connection = UnixConnection(self.socket)
         connection.request("GET", "/metrics")
         text = connection.getresponse().read().decode()
         connection.close()
+        return text
+
+    def metric(self, name, labels=".*"):
+        """The sum of a metric over its labels, or over those that match."""
+        text = self.metrics()
         values = re.findall(rf"^{name}(?:{{{labels}}})? ([0-9.e+]+)$", text, re.MULTILINE)
         return sum(float(value) for value in values)
 

@@ -101,7 +101,7 @@ class MemberKey:
             ["openssl", "pkeyutl", "-sign", "-rawin", "-inkey", str(self.file), "-in", str(path)],
             check=True, capture_output=True).stdout
 
-    def changeset(self, writes=(), floors=(), milliseconds=None, scope="", grant=b""):
+    def changeset(self, writes=(), floors=(), milliseconds=None, scope="", grant=b"", message=""):
         """A `SignedChangeset`. `grant`: an encoded `Grant` that it makes."""
         now = int(time.time() * 1000) if milliseconds is None else milliseconds
         body = number(1, 1) + block(2, self.cluster_set)
@@ -110,6 +110,7 @@ class MemberKey:
         body += b"".join(block(7, entry) for entry in writes)
         body += block(8, grant) if grant else b""
         body += b"".join(block(9, entry) for entry in floors)
+        body += block(11, message.encode()) if message else b""
         return block(1, body) + block(2, block(2, self.sign(PREFIX + body)))
 
 

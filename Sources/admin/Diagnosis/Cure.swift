@@ -67,6 +67,9 @@ struct Cure {
       "Correct what the message names, or leave the cluster out of the spread's `order`."
     case .olderSigner:
       "Upgrade the cluster. Until then, annotate its Slice objects with starling.dev/on-delete=Keep."
+    case .signerExpired: "Revoke the grant, and keep the changes that you know."
+    case .quotaNearlyFull, .quotaFull:
+      facts.quota?.advice(isOfGrant: facts.grant != nil) ?? "Free what the message names."
     case .nameAmbiguous:
       "Let the slice that should answer list the service's namespace for this cluster. Of two equal names, you can rename one."
     case .limitReached:
@@ -133,6 +136,7 @@ struct Cure {
     case .sliceInvalid, .sliceNotServed, .rangeOverlap: "starling edit slice \(facts.slice)"
     case .clusterNotJoined: "starling slice leave \(facts.slice) \(cluster)"
     case .spreadShort, .spreadLimited: "starling explain spread/\(facts.deployment)"
+    case .signerExpired: "starling revoke \(facts.grant)"
     case .clusterDrained: "starling undrain \(cluster)"
     case .namespaceNotInSlice:
       "starling slice join \(facts.slice) \(cluster)\(facts.namespaces.map { " --namespace " + $0 }.joined())"

@@ -15,6 +15,7 @@ struct Facts: Equatable {
   var addressFault: SiteAddresses.Fault?
   var side: TrafficSide?
   var refusal: RefusalCause?
+  var quota: QuotaLevel.Kind?
 
   var slice: String?
   var namespace: String?
@@ -23,6 +24,8 @@ struct Facts: Equatable {
   var service: String?
   /// As `namespace/name`.
   var deployment: String?
+  /// A grant's ID, or the name of its key.
+  var grant: String?
   /// The tool that deploys the object.
   var tool: GitOpsTool?
 
@@ -76,6 +79,8 @@ extension Facts {
     case .namespaceNotInSlice: [.name(\.slice), .list(\.namespaces) { $0 }]
     case .namespaceUnlabelled: [.name(\.namespace), .name(\.slice), .choice(\.tool)]
     case .spreadShort, .spreadLimited: [.name(\.deployment)]
+    case .signerExpired: [.name(\.grant)]
+    case .quotaNearlyFull, .quotaFull: [.choice(\.quota), .name(\.grant)]
     case .exportRefused: [.choice(\.refusal)]
     case .exportUnreachable: [.choice(\.side)]
     case .noRouteBack:

@@ -34,6 +34,9 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case clusterNotJoined = "ClusterNotJoined"
   case clusterDrained = "ClusterDrained"
   case olderSigner = "OlderSigner"
+  case signerExpired = "SignerExpired"
+  case quotaNearlyFull = "QuotaNearlyFull"
+  case quotaFull = "QuotaFull"
 
   // Services.
   case namespaceNotInSlice = "NamespaceNotInSlice"
@@ -94,7 +97,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .resolverNotForwarding, .namespaceUnlabelled, .nodeAgentMissing, .kubeProxyDown,
       .peerDegraded, .tunnelDegraded, .singlePeer, .peerNotAdmitted, .peersOnOneNode,
       .gatewaysOnOneNode, .standbyDNSDown, .stateNotSaved, .spreadShort, .spreadLimited,
-      .olderSigner, .labelNotInGit, .reverseZoneMissing,
+      .olderSigner, .signerExpired, .quotaNearlyFull, .labelNotInGit, .reverseZoneMissing,
       .sliceMissing, .sliceStalled, .annotationIgnored, .nameAmbiguous, .limitReached:
       .warning
     default: .error
@@ -119,7 +122,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   var isCommon: Bool {
     [
       .clusterDrained, .clusterNotJoined, .sliceInvalid, .editConflict, .trustAlarm,
-      .clusterRebuilt, .spreadShort, .spreadLimited, .olderSigner,
+      .clusterRebuilt, .spreadShort, .spreadLimited, .olderSigner, .signerExpired,
     ].contains(self)
   }
 

@@ -25,6 +25,8 @@ struct Examiner: Sendable {
   let startedAt: UInt64
   /// Returns the reason why the copy of the state is out of date.
   let stateCopyProblem: @Sendable () -> String?
+  /// Returns how full the Secret with that copy is.
+  let stateCopyLevel: @Sendable () -> QuotaLevel?
   let overviewServices = OverviewServices()
 
   /// The number of clusters that one examination probes. Together the peers of a larger ClusterSet still probe each one.
@@ -176,7 +178,8 @@ struct Examiner: Sendable {
       )
     }
     if !out.silentNameServers.isEmpty { out.inputChains = await inputChains() }
-    return out.findings
+    let full = await quotas().compactMap(\.finding)
+    return out.findings + full
   }
 
   /// The addresses at which this host reaches its own name server.

@@ -176,9 +176,10 @@ final class Fleet: Sendable {
     }
     let slices =
       SliceDiagnosis.common(view) + SliceDiagnosis.spreads(examiner.platform?.spreads ?? [])
+    let common = await examiner.grantFindings() + slices + (state ?? [])
     return DoctorReport(
       peers: members.count, answered: members.count { $0.report != nil },
-      findings: fleet.findings + traffic + slices + (state ?? []))
+      findings: fleet.findings + traffic + common)
   }
 
   /// Asks both ends of each connection that failed for a second test.

@@ -8,7 +8,8 @@ internal import PeerIO
 internal import Slices
 internal import Synchronization
 
-/// Gauges by cluster, service and finding. A scrape waits for none of them: the first one starts their updates.
+/// Gauges by cluster, service, quota and finding. A scrape does not wait for findings and access rules: the first one
+/// starts their updates.
 final class FleetMetrics: Sendable {
   private let examiner: Examiner
   private let registry: MetricsRegistry
@@ -19,6 +20,10 @@ final class FleetMetrics: Sendable {
   init(_ examiner: Examiner, _ registry: MetricsRegistry) {
     (self.examiner, self.registry) = (examiner, registry)
     registry.collect { [weak self] _ in self?.collect() }
+    registry.prepare { [weak self] _ in
+      await self?.updateClusters()
+      await self?.updateQuotas()
+    }
   }
 
   deinit { for task in tasks.withLock({ $0 }) { task.cancel() } }
@@ -93,6 +98,16 @@ final class FleetMetrics: Sendable {
       help: "Age of the oldest change of an admin that is not in force here."
     )
     .set(oldest.map { max(0, Double(now.wallMilliseconds) - Double($0.receivedAt)) / 1000 } ?? 0)
+  }
+
+  private func updateQuotas() async {
+    let levels = await examiner.quotas() + examiner.quotasOfGrants()
+    registry.replace(
+      "starling_quota_used", help: "The part of a quota that is in use.",
+      labels: ["quota", "holder"], levels.map { ([$0.kind.rawValue, $0.holder], Double($0.used)) })
+    registry.replace(
+      "starling_quota_limit", help: "The size of a quota.",
+      labels: ["quota", "holder"], levels.map { ([$0.kind.rawValue, $0.holder], Double($0.limit)) })
   }
 
   private func updateAccess() async {

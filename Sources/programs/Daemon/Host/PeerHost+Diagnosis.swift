@@ -27,7 +27,8 @@ extension PeerHost {
     let examiner = Examiner(
       configuration: configuration, engine: joined.engine, platform: joined.platform,
       startedAt: started.wallMilliseconds,
-      stateCopyProblem: { [weak self] in self?.stateCopyProblem.map { "\($0.detail) \($0.fix)" } })
+      stateCopyProblem: { [weak self] in self?.stateCopyProblem.map { "\($0.detail) \($0.fix)" } },
+      stateCopyLevel: { [weak self] in self?.current?.stateVault?.level })
     let traces = configuration.tracesURL.map {
       TraceExporter(url: $0, cluster: examiner.cluster, logger: logger)
     }

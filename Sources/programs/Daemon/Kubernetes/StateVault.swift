@@ -1,5 +1,6 @@
 internal import API
 internal import Base
+internal import Diagnosis
 internal import Identity
 internal import Kubernetes
 internal import KubernetesIO
@@ -27,6 +28,8 @@ final class StateVault: Sendable {
   private let secret: SecretClient
   private let logger: Logger
   private let lastProblem = Mutex<APIWarning?>(nil)
+  /// The bytes that the Secret needs for the last state that was compared with it.
+  private let lastSize = Mutex<Int?>(nil)
   private let task = Mutex<Task<Void, Never>?>(nil)
 
   /// Why the copy cannot be used or written.
@@ -50,6 +53,12 @@ final class StateVault: Sendable {
 
   /// Why the copy is not current; `nil` if the last attempt to write it succeeded.
   var problem: APIWarning? { lastProblem.withLock { $0 } }
+
+  var level: QuotaLevel? {
+    lastSize.withLock { $0 }.map {
+      QuotaLevel(.stateSecret, of: "secret/\(secret.id.key.name)", used: $0, limit: Self.sizeLimit)
+    }
+  }
 
   // MARK: Before the peer starts
 
@@ -137,10 +146,11 @@ final class StateVault: Sendable {
     let known = Set(own.changesets.map(\.id))
     let news = copy.changesets.filter { !known.contains($0.id) }
     if !news.isEmpty { engine.ingest(copied: news) }
-    guard Set(copy.changesets.map(\.id)) != stored else { return }
     let bytes = StateCopyCodec.encode(StateCopy.inOrder(copy.changesets))
     let others = content.data.keys.filter { $0 != key }.sorted()
     let size = others.reduce(bytes.count) { $0 + (content[$1]?.count ?? 0) }
+    lastSize.withLock { $0 = size }
+    guard Set(copy.changesets.map(\.id)) != stored else { return }
     guard size <= Self.sizeLimit else {
       let other = others.first.map { "Or delete another copy: \(secret.removalCommand($0))" }
       throw Failure(

@@ -5,8 +5,8 @@ public import Base
 public struct NamespaceLabels: Hashable, Sendable {
   /// The key of the slice label on a Namespace.
   public static let name = "starling.dev/slice"
-  /// Of more labelled namespaces a cluster publishes none.
-  static let limit = 1_024
+  /// The limit on labelled namespaces. A cluster with more publishes none.
+  public static let limit = 1_024
 
   /// Slice names keyed by namespace.
   public var slices: [String: String]

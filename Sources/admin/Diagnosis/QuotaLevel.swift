@@ -1,0 +1,82 @@
+internal import Base
+public import Slices
+
+/// How much of one quota is in use: the source of its gauges and of its finding.
+public struct QuotaLevel: Hashable, Sendable {
+  /// The names are labels of metrics, and stable across releases.
+  public enum Kind: String, Sendable {
+    case memory, registers, floors, slices
+    case exports, endpoints, namespaces, stateSecret
+
+    fileprivate var unit: String {
+      switch self {
+      case .memory: "KiB of replicated state"
+      case .registers, .slices, .exports: rawValue
+      case .floors: "floors on one grant"
+      case .endpoints: "endpoints in one export"
+      case .namespaces: "labelled namespaces"
+      case .stateSecret: "KiB for the copy of the state"
+      }
+    }
+
+    func advice(isOfGrant: Bool) -> String {
+      switch self {
+      case .memory where !isOfGrant, .registers where !isOfGrant, .floors where !isOfGrant:
+        "Delete exports that are not needed, or remove unused clusters. The peers free the room of deleted exports by themselves."
+      case .memory, .registers, .floors, .slices:
+        "Let the root grant the same rights to a new key, and sign further changes with that."
+      case .exports:
+        "Delete exports that are not needed, or raise the slice's `exports.servicesPerCluster`."
+      case .endpoints: "Divide the largest exported service."
+      case .namespaces: "Remove the slice label from namespaces that do not need it."
+      case .stateSecret:
+        "Delete unused slices, or give the peers volumes and set `kubernetes.stateSecret` to \"\"."
+      }
+    }
+  }
+
+  public var kind: Kind
+  /// The owner of the quota, as `kind/name`.
+  public var holder: String
+  public var used: Int
+  public var limit: Int
+  /// Whether it refuses changes, and no other finding says so.
+  public var isFull: Bool
+
+  public init(_ kind: Kind, of holder: String, used: Int, limit: Int, isFull: Bool = false) {
+    (self.kind, self.holder) = (kind, holder)
+    (self.used, self.limit, self.isFull) = (used, limit, isFull)
+  }
+
+  /// Returns the levels of the quotas that the slices and the view have for a cluster.
+  public static func all(of cluster: String, in view: ClustersetView) -> [QuotaLevel] {
+    let labelled = (view.clusters[cluster]?.namespaces).map {
+      QuotaLevel(
+        .namespaces, of: "cluster/\(cluster)", used: $0.slices.count, limit: NamespaceLabels.limit)
+    }
+    return [labelled].compactMap { $0 }
+      + view.slices(of: cluster).flatMap { slice -> [QuotaLevel] in
+        let sizes = slice.services.compactMap { $0.export(of: cluster)?.endpoints.count }
+        let holder = "slice/\(slice.name)"
+        return [
+          QuotaLevel(
+            .exports, of: holder, used: sizes.count, limit: slice.exportRules.servicesPerCluster),
+          QuotaLevel(
+            .endpoints, of: holder, used: sizes.max() ?? 0, limit: LocalServices.endpointLimit),
+        ]
+      }
+  }
+
+  /// The finding; `nil` below 80 %.
+  public var finding: Finding? {
+    guard isFull || Double(used) * 5 >= Double(limit) * 4 else { return nil }
+    let shift = kind == .memory || kind == .stateSecret ? 10 : 0
+    var facts = Facts()
+    facts.quota = kind
+    facts.grant = holder.hasPrefix("grant/") ? String(holder.dropFirst("grant/".count)) : nil
+    return Finding(
+      isFull ? .quotaFull : .quotaNearlyFull, "\(holder)/\(kind.rawValue)",
+      "it uses \(used >> shift) of \(limit >> shift) \(kind.unit)"
+        + (isFull ? ", and changes that need more are refused" : ""), facts: facts)
+  }
+}

@@ -1,0 +1,53 @@
+import Base
+import Diagnosis
+import Testing
+
+@Suite struct QuotaDiagnosisTests {
+  @Test func aQuotaWarnsAtFourFifthsAndFailsWhenItRefuses() throws {
+    func finding(_ used: Int, isFull: Bool = false) -> Finding? {
+      QuotaLevel(.memory, of: "cluster/eu", used: used << 10, limit: 1000 << 10, isFull: isFull)
+        .finding?.attributed(to: "eu")
+    }
+    #expect(finding(799) == nil)
+    let warning = try #require(finding(800))
+    #expect(warning.code == "QuotaNearlyFull" && warning.severity == .warning)
+    #expect(warning.message == "it uses 800 of 1000 KiB of replicated state")
+    #expect(warning.advice.hasPrefix("Delete exports"))
+    let error = try #require(finding(990, isFull: true))
+    #expect(error.code == "QuotaFull" && error.severity == .error)
+  }
+
+  @Test func anAdminsQuotaHasAnotherCure() {
+    let level = QuotaLevel(.slices, of: "grant/0123456789ab", used: 500, limit: 512)
+    #expect(level.finding?.attributed(to: "").advice.contains("new key") == true)
+  }
+}
+
+@Suite struct ExpiredSignerTests {
+  private func grant(
+    _ number: UInt64, key: UInt64 = 1, _ message: String = "@signer/eu grant",
+    may: String = "slice:*",
+    isExpired: Bool = true
+  ) -> OpenGrant {
+    OpenGrant(
+      id: Digest(words: (number, 0, 0, 0)), key: PublicKey(words: (key, 0, 0, 0)), message: message,
+      capabilities: [may], isExpired: isExpired)
+  }
+
+  private func commands(_ grants: OpenGrant...) -> [String] {
+    OpenGrant.expiredSigners(among: grants).map(\.command)
+  }
+
+  @Test func anExpiredSignerHasToBeRevoked() {
+    #expect(commands(grant(1)) == ["starling revoke signer/eu"])
+    #expect(commands(grant(1, isExpired: false), grant(2, key: 2, "@ana grant")) == [])
+    #expect(commands(grant(1, "@signer/$(x) grant")) == [])
+  }
+
+  @Test func theCureSparesValidGrants() {
+    let byID = ["starling revoke \(Digest(words: (1, 0, 0, 0)).hex)"]
+    #expect(commands(grant(1), grant(2, isExpired: false)) == [])
+    #expect(commands(grant(1), grant(2, may: "slice:blue", isExpired: false)) == byID)
+    #expect(commands(grant(1), grant(2, key: 2, isExpired: false)) == byID)
+  }
+}
