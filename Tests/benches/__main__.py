@@ -1,4 +1,4 @@
-"""deploy/bench gossip|state|kill|attack|tunnel|pods|fleet|idle|kubernetes|failover|diagnosis|access|memory|files [--json]"""
+"""deploy/bench gossip|state|kill|attack|tunnel|pods|fleet|idle|kubernetes|failover|diagnosis|access|memory|soak|files [--json]"""
 
 import argparse
 import json
@@ -9,7 +9,8 @@ import unittest
 from lab import clusters
 
 from . import (
-    access, attack, diagnosis, failover, files, fleet, gossip, idle, kill, kubernetes, memory, pods, report, tunnel)
+    access, attack, diagnosis, failover, files, fleet, gossip, idle, kill, kubernetes, memory, pods, report, soak,
+    tunnel)
 
 
 def state(options):
@@ -112,6 +113,9 @@ def arguments():
     kind = add("memory", memory.main, "one peer with the state of many clusters (root)")
     kind.add_argument("--clusters", type=int, default=100)
     kind.add_argument("--services", type=int, default=1000)
+    kind = add("soak", soak.main, "memory, descriptors and disk of real peers while exports come and go (root)")
+    kind.add_argument("--minutes", type=float, default=10)
+    kind.add_argument("--rate", type=int, default=5, help="new exports a second, and as many deleted ones")
     kind = add("files", files.main, "plan and apply of many slices, and the refusal of hostile files")
     kind.add_argument("--slices", type=int, default=1000, help="compared with a tenth of them")
     kind.add_argument("--rounds", type=int, default=3, help="of each plan")
