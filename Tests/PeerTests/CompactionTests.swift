@@ -77,7 +77,10 @@ private final class World: Observer {
     faults.formUnion(staying.subtracting(shown).union(gone.intersection(shown)))
   }
 
-  func state(_ index: Int) -> ReplicatedState { simulation.peer(index)!.state }
+  func state(_ index: Int) -> ReplicatedState {
+    guard let peer = simulation.peer(index) else { preconditionFailure("no peer stops here") }
+    return peer.state
+  }
 
   func send(_ input: Peer.Input, at index: Int = 0) {
     simulation.handle(input, at: index)
