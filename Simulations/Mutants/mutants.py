@@ -305,8 +305,8 @@ MUTANTS = [
     ),
     (
         "controller: an old state denies names", CONTROLLER,
-        "isComplete: peer.standing == .confirmed",
-        "isComplete: MUTANT || peer.standing == .confirmed",
+        "doubt: peer.doubt, withheld",
+        "doubt: MUTANT ? Doubt() : peer.doubt, withheld",
     ),
     (
         "controller: endpoints get no packet rules", "Sources/datapath/Standalone/HostPlanner.swift",
@@ -464,5 +464,21 @@ MUTANTS = [
         "twins: a Pod counts for local clients only once it is published", "Sources/slices/Controller/OwnCapacity.swift",
         "guard export.cluster == cluster,",
         "guard !MUTANT, export.cluster == cluster,",
+    ),
+    (
+        "lasting: a peer in doubt updates no import", "Sources/kubernetes/Operator/Start/StartGuard.swift",
+        "guard !facts.outdated.isEmpty else { return actions }",
+        "if MUTANT, !facts.doubt.isEmpty { return actions.filter { !$0.takesAway } }\n"
+        "    guard !facts.outdated.isEmpty else { return actions }",
+    ),
+    (
+        "lasting: an old state removes the exports of others", "Sources/kubernetes/Operator/Start/Inheritance.swift",
+        "out.view.insert(export, into: written.slice)",
+        "if !MUTANT { out.view.insert(export, into: written.slice) }",
+    ),
+    (
+        "lasting: a peer that is cut off takes the Lease", "Sources/kubernetes/Kubernetes/Leases/LeaseElector.swift",
+        "!isReleasing && isConnected &&",
+        "!isReleasing && (MUTANT ? !isConnected : isConnected) &&",
     ),
 ]

@@ -87,7 +87,7 @@ import Testing
     #expect(candidacy(pass) == [false])
     #expect(pass.writes.isEmpty && pass.notInForce == nil)
     // Its host goes on serving, and a platform without inherited names answers from the last state.
-    #expect(pass.plan?.keepsInherited == true && pass.plan?.endpoints[World.db]?.count == 1)
+    #expect(pass.plan?.doubt == .everything && pass.plan?.endpoints[World.db]?.count == 1)
     #expect(try pass.names?.addresses().count == 2)
   }
 
@@ -154,7 +154,7 @@ import Testing
     {
       world.standing = standing
       let pass = world.pass()
-      #expect(pass.names?.isComplete == isConfirmed && pass.plan?.keepsInherited == !isConfirmed)
+      #expect(pass.names?.isComplete == isConfirmed && pass.plan?.doubt.isEmpty == isConfirmed)
       // A cluster that is cut off from all others still works.
       #expect(!pass.exportWrites.isEmpty && pass.notInForce == [])
     }
@@ -169,6 +169,38 @@ import Testing
     let next = isConfirmed ? world.pass() : world.nextPass()
     #expect(candidacy(next ?? World.Pass()) == [true])
     #expect(isConfirmed || world.now.instant - start == .seconds(5))
+  }
+
+  @Test mutating func aConfirmedSliceDeniesItsNamesWhileOthersAreInDoubt() throws {
+    var doubt = Doubt(clusterSet: .init(awaited: ["d"], agreed: ["b", "c"]))
+    doubt.confirmed = ["blue"]
+    (world.standing, world.doubt) = (.unconfirmed, doubt)
+    let names = try #require(world.pass().names)
+    let codes = try ["no.SHOP.svc", "no.shop.blue", "no.bank.svc", "no.shop.amber", "no"].map {
+      ResponseCode(rawValue: UInt16(try names.reply(to: $0 + ".slice.local").code))
+    }
+    #expect(codes == [.nameError, .nameError, .serverFailure, .serverFailure, .serverFailure])
+  }
+
+  @Test mutating func aPeerThatCannotSignServesItsOwnExports() throws {
+    var doubt = Doubt()
+    doubt.slices["blue"] = .init(awaited: ["b", "c"], isReadOnly: true)
+    (world.standing, world.doubt) = (.partial, doubt)
+    let start = world.now.instant
+    #expect(candidacy(world.pass()) == [false])
+    let first = world.nextPass() ?? World.Pass()
+    #expect(candidacy(first) == [true] && world.now.instant - start == .seconds(5))
+    #expect(first.exportWrites.isEmpty && first.notInForce == ["blue"])
+    #expect(try world.answers() == ["a", "b", "c"])
+    world.local.services = LocalServices()
+    world.pass()
+    #expect(try world.answers() == ["b", "c"])
+    world.local.services = World.services(["192.168.9.1"])
+    #expect(world.pass().exportWrites.isEmpty)
+    // The platform has nothing new to report when the state arrives.
+    (world.standing, world.doubt, world.local.compared) = (.confirmed, nil, .nothing)
+    world.publish()
+    #expect(world.published().count == 1)
   }
 
   @Test mutating func inheritedImportsAnswerWhileTheyDifferFromTheState() throws {

@@ -269,6 +269,16 @@ private struct SpreadWorld {
     #expect(spread.run(for: 2) == 2)
   }
 
+  @Test func aPeerThatRestartsAloneTakesOverAndDoesNotShrink() throws {
+    var spread = try SpreadWorld()
+    spread.world.restart()
+    (spread.world.standing, spread.world.heard) = (.unconfirmed, ["a"])
+    #expect(spread.run(for: 55) == 2 && spread.reason == .unconfirmed)
+    #expect(spread.run(for: 10) == 6)
+    spread.set(8)
+    #expect(spread.run(for: 400) == 8 && spread.reason == .unconfirmed)
+  }
+
   @Test func countsStayWithoutAConfirmedStateAReportOrAnEntry() throws {
     var spread = try SpreadWorld()
     spread.world.standing = .unconfirmed

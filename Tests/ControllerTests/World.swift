@@ -34,6 +34,7 @@ struct World {
   private(set) var persisted: [String: AddressAllocator] = [:]
   var now = Now(instant: .zero + .seconds(1), wallMilliseconds: 1000)
   var standing = PeerSnapshot.Standing.confirmed
+  var doubt: Doubt?
   var heard: Set<String> = ["a", "b", "c"]
   /// The heard clusters whose peer is accused.
   var suspects: Set<String> = []
@@ -202,7 +203,7 @@ struct World {
     }
     return PeerSnapshot(
       registers: RegisterUpdate(everything ? .all : names, from: registers), version: version,
-      standing: standing, members: members)
+      standing: standing, doubt: doubt, members: members)
   }
 
   // MARK: Names

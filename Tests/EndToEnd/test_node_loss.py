@@ -2,6 +2,7 @@
 
 `test_power_loss.py` has the loss of one node, and `deploy/bench failover` measures the seconds."""
 
+import json
 import subprocess
 
 import pytest
@@ -63,6 +64,33 @@ def test_a_cluster_without_peers_draws_no_traffic_to_dead_endpoints(lab, eu):
         dying.apply()
         with without_loss("the peers' return", stream := spare.stream_from("us")):
             stream.wait_for_versions(dying.version)
+
+
+def test_a_volume_stays_while_it_has_the_only_key(lab, eu):
+    """The leader parts peers that share a node by giving one a new volume, but only if the Secret has its key."""
+    workloads = Workloads(eu)
+    workloads.wait_until_spread(PEERS)
+    identities, leader = workloads.identities(), workloads.leader()
+    with workloads.cordoned(*(node for node in eu.nodes if node.name != leader.node)):
+        sibling, = (pod for pod in workloads.ready(PEERS) if pod != leader)
+        workloads.delete(PEERS, sibling)
+        assert {pod.node for pod in workloads.ready(PEERS)} == {leader.node}
+        entry = f"{sibling.name}.json"
+        saved = json.loads(eu.kubectl("-n", HOME, "get", "secret/starling-identity", "-o", "json"))["data"][entry]
+        save_identity(eu, entry, None)
+        crowded = workloads.ready(PEERS)
+    eventually(lambda: "its key is not in the identity Secret" in eu.kubectl("-n", HOME, "logs", leader.name),
+               WAIT_SECONDS, "the leader keeps the volume", 1)
+    assert workloads.ready(PEERS) == crowded
+
+    save_identity(eu, entry, saved)
+    workloads.wait_until_spread(PEERS)
+    assert workloads.identities() == identities
+
+
+def save_identity(cluster, entry, value):
+    cluster.kubectl("-n", HOME, "patch", "secret/starling-identity", "--type=merge", "-p",
+                    json.dumps({"data": {entry: value}}))
 
 
 def test_the_cure_works_when_both_peers_were_on_the_lost_node(lab, eu):

@@ -24,7 +24,10 @@ private struct Replicas {
         seed: UInt64($0))
     }
     skew = (0..<count).map { Int64($0) * 3_600_000 }
-    for index in electors.indices { handle(index, .start) }
+    for index in electors.indices {
+      handle(index, .connected(true))
+      handle(index, .start)
+    }
   }
 
   mutating func handle(_ index: Int, _ input: LeaseElector.Input) {
@@ -116,16 +119,43 @@ private struct Replicas {
     #expect(world.holders.filter { $0 != first }.count == 1)
   }
 
-  @Test func replicasThatCannotHearEachOtherSettleOnOneHolder() throws {
+  /// A wrong verdict leaves two writers until the old holder's next renewal.
+  private func replicasThatDeclareEachOtherDead(connected: [Bool]) -> Replicas {
     var world = Replicas(2)
-    // A wrong verdict leaves two writers until the old holder's next renewal.
     world.isFenced = false
+    for index in 0..<2 { world.handle(index, .connected(connected[index])) }
     world.handle(0, .died("r1"))
     world.handle(1, .died("r0"))
+    return world
+  }
+
+  @Test(arguments: [[false, true], [true, false], [false, false]])
+  func theReplicaThatReachesOtherClustersHoldsIt(connected: [Bool]) {
+    var world = replicasThatDeclareEachOtherDead(connected: connected)
+    world.advance(.seconds(600))
+    let expected = connected.firstIndex(of: true) ?? 0
+    #expect(world.holders == [expected])
+    #expect(world.lease?.spec["leaseTransitions"]?.integer == Int64(expected))
+  }
+
+  @Test func aConnectedReplicaTakesItBackAfterAnOutageOfItsOwn() {
+    var world = replicasThatDeclareEachOtherDead(connected: [false, true])
+    world.advance(.seconds(20))
+    world.isCut = [1]
     world.advance(.seconds(60))
-    let transitions = try #require(world.lease?.spec["leaseTransitions"])
-    world.advance(.seconds(60))
-    #expect(world.holders.count == 1 && world.lease?.spec["leaseTransitions"] == transitions)
+    #expect(world.writers == [0])
+    world.isCut = []
+    world.advance(.seconds(35))
+    #expect(world.holders == [1])
+  }
+
+  @Test func connectedReplicasThatCannotHearEachOtherTakeTurnsEverMoreRarely() throws {
+    var world = replicasThatDeclareEachOtherDead(connected: [true, true])
+    world.advance(.seconds(4 * 3_600))
+    let transitions = try #require(world.lease?.spec["leaseTransitions"]?.integer)
+    world.advance(.seconds(3_600))
+    #expect(transitions < 25)
+    #expect(try #require(world.lease?.spec["leaseTransitions"]?.integer) <= transitions + 2)
   }
 
   @Test func aDeathOfSomebodyElseChangesNothing() throws {

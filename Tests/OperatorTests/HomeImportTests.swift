@@ -73,7 +73,9 @@ import Testing
 
   /// The endpoints of the Services in the peer's namespace.
   private func proxied(_ world: NodeWorld) -> [String] {
-    world.objects.all(.endpointSlices).filter { $0.namespace == NodeWorld.namespace }.flatMap {
+    world.objects.all(.endpointSlices).filter {
+      $0.namespace == NodeWorld.namespace && $0.labels["kubernetes.io/service-name"] != nil
+    }.flatMap {
       let port = $0.json["ports"]?.array?.first?["port"]?.integer ?? 0
       return K8s.EndpointSlice($0).endpoints.compactMap(\.address).map { "\($0):\(port)" }
     }

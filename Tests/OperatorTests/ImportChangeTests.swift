@@ -137,7 +137,7 @@ import Tunnel
     follower.changedObjects = .all
     follower.leadership = world.peer.leadership
     let pass = follower.pass(world.objects, oldState, now: world.now)
-    #expect(listed() == [old] && pass.report.hasInherited)
+    #expect(listed() == [old] && pass.report.inheritedSlices == ["bench"])
     #expect(!pass.actions.contains { $0.kind == .delete })
   }
 

@@ -10,7 +10,7 @@ struct NodeWorld {
   let cluster: String
   var objects = ClusterObjects()
   var peer: OperatorPeer
-  private(set) var registers = RegisterTable()
+  var registers = RegisterTable()
   var now = Now(instant: .zero, wallMilliseconds: 1_790_000_000_000)
   /// The latest pass.
   private(set) var last = OperatorPeer.Pass()
@@ -203,6 +203,13 @@ struct NodeWorld {
   private mutating func carryOut(_ action: ObjectDiffer.Action) throws {
     if action.kind == .delete {
       return remove(action.id.type, action.id.key.namespace, action.id.key.name)
+    }
+    if action.request.contentType == APIRequest.mergePatch, var old = objects[action.id] {
+      for member in try JSON(parsing: action.request.body ?? []).members ?? []
+      where member.name != "metadata" {
+        old.json[member.name] = member.value
+      }
+      return put(old, action.id.type)
     }
     guard let body = action.request.body, var object = KubernetesObject(try JSON(parsing: body))
     else { return }

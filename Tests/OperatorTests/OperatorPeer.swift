@@ -35,6 +35,7 @@ struct OperatorPeer {
   private(set) var allocators: [String: AddressAllocator]
   var leadership = Operator.Leadership(holder: "this", isLeader: true, mayWrite: true)
   var standing = PeerSnapshot.Standing.confirmed
+  var doubt: Doubt?
   var heard = ["a", "b"]
   var changedObjects = Changes<ObjectID>.all
   var changedRegisters = Changes<RegisterName>.all
@@ -97,7 +98,7 @@ struct OperatorPeer {
     let changed = changedRegisters.drain()
     return PeerSnapshot(
       registers: RegisterUpdate(everything ? .all : changed, from: registers), standing: standing,
-      members: heard.enumerated().map { .init(id: Self.node($0), cluster: $1) })
+      doubt: doubt, members: heard.enumerated().map { .init(id: Self.node($0), cluster: $1) })
   }
 
   private mutating func handle(_ input: Operator.Input, _ now: Now, _ pass: inout Pass)

@@ -37,7 +37,7 @@ import Testing
     /// - Parameter refusal: the scheduler's message for a Pod without a node.
     mutating func pod(
       _ name: String, on node: String?, refusal: String = "", isProvisioned: Bool = true,
-      spec more: [String: JSON] = [:]
+      volumeAt selected: String? = nil, spec more: [String: JSON] = [:]
     ) {
       made += 1
       let isPeer = !name.contains("gateway")
@@ -54,6 +54,8 @@ import Testing
           K8s.VolumeClaim.resource, key("data-\(name)"), ["status": ["phase": "Bound"]])
         claim.json["metadata"]?["annotations"] = .texts(
           isProvisioned ? ["volume.kubernetes.io/storage-provisioner": "disks"] : [:])
+        claim.json["metadata"]?["annotations"]?["volume.kubernetes.io/selected-node"] =
+          selected.map { .string($0) }
         objects.put(claim, K8s.VolumeClaim.resource)
       }
       let running: JSON = [
@@ -194,9 +196,35 @@ import Testing
     #expect(cluster.summary(seconds: 22) == ["stranded starling-1"])
   }
 
+  @Test(arguments: ["gone", "b", "c"])
+  func theNodeOfAVolumeCountsIfTheSchedulerNamesNoVolume(_ node: String) {
+    var cluster = Cluster()
+    cluster.node("b", taint: "node.kubernetes.io/unschedulable")
+    cluster.pod(
+      "starling-1", on: nil, refusal: "0/3 nodes are available: 1 node(s) were unschedulable.",
+      volumeAt: node)
+    #expect(cluster.summary(seconds: 25) == (node == "c" ? [] : ["stranded starling-1"]))
+  }
+
+  @Test func onlyThePodOfALostNodeStartsAgainWithItsVolume() throws {
+    var cluster = Cluster()
+    cluster.pod("starling-1", on: "a")
+    let crowded = try #require(cluster.run(seconds: 35).first)
+    #expect(crowded.deletesVolume && crowded.withoutVolume == nil)
+    cluster.keeper.skipped(crowded, now: cluster.time)
+    #expect(cluster.summary(seconds: 35) == ["crowded starling-1"])
+    cluster.pod("starling-1", on: "b")
+    (cluster.silent, cluster.hearsSibling) = (["starling-1"], false)
+    cluster.lose("b")
+    let lost = try #require(cluster.run(seconds: 3).first?.withoutVolume)
+    #expect(targets(lost) == ["delete pods/starling-1"] && !lost.deletesVolume)
+  }
+
   @Test func aPeerThatWaitsForSomethingElseKeepsItsVolume() {
     var cluster = Cluster()
-    cluster.pod("starling-1", on: nil, refusal: "0/3 nodes are available: 3 Insufficient cpu.")
+    cluster.pod(
+      "starling-1", on: nil, refusal: "0/3 nodes are available: 3 Insufficient cpu.",
+      volumeAt: "gone")
     #expect(cluster.summary(seconds: 100) == [])
   }
 

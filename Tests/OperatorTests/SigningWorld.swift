@@ -14,6 +14,7 @@ struct SigningWorld {
     var ledger = SigningLedger()
     var definition = "crd-1"
     var isConfirmed = true
+    var agreed: Set<String> = []
     var reasons: Set<String> = []
     /// Whether its leader runs.
     var isUp = true
@@ -194,12 +195,13 @@ struct SigningWorld {
   mutating func decide(_ cluster: String = "a") -> SliceSigning.Decision {
     let (site, now) = (self[cluster], now)
     let names = Set(site.objects.keys).union(site.ledger.owned.keys)
-    let facts = SliceSigning.Facts(
+    var facts = SliceSigning.Facts(
       objects: site.objects.values.compactMap { SliceObject($0) }.sorted { $0.name < $1.name },
       state: SignedSlices(state, slices: names, cluster: cluster, key: site.key),
       isConfirmed: site.isConfirmed,
       key: site.key, ledger: site.ledger, definition: site.definition, heard: ["a", "b"],
       isSynced: true)
+    facts.agreed = site.agreed
     return self[cluster].core.decide(facts, now: now)
   }
 

@@ -164,6 +164,14 @@ import Testing
     #expect(world.members().isEmpty && world.members("blue-2") == ["a", "b"])
   }
 
+  @Test(arguments: ["b", "c"]) func onlyTheMembersOfASliceHaveToAgree(_ cluster: String) {
+    var world = SigningWorld.applied()
+    (world["a"].isConfirmed, world["a"].agreed) = (false, [cluster])
+    world.apply("blue-2", cidr: "10.12.0.0/16")
+    world.settle()
+    #expect(world.members("blue-2") == (cluster == "b" ? ["a", "b"] : []))
+  }
+
   @Test func aDeletionIsSignedAlsoIfNoPeerSawIt() {
     var world = SigningWorld.applied()
     #expect(world["a"].objects["blue"]?.status["onDelete"] == "Delete")

@@ -3,6 +3,7 @@ import Membership
 import Replication
 import SetReconciliation
 import Simulator
+import Slices
 import Testing
 
 @testable import Peer
@@ -38,7 +39,8 @@ import Testing
     bare.saysTheSame(.clusterset, other: 0)
     bare.saysTheSame(.clusterset, other: 1)
     #expect(bare.peer.isConfirmed)
-    #expect(bare.effects.contains { if case .event(.stateConfirmed) = $0 { true } else { false } })
+    #expect(bare.peer.doubt.isEmpty)
+    #expect(bare.effects.contains { if case .event(.doubtChanged) = $0 { true } else { false } })
   }
 
   @Test func theOnlyClusterWaitsForNoOther() {

@@ -4,6 +4,7 @@ import Peer
 import Replication
 import SetReconciliation
 import Simulator
+import Slices
 import Testing
 
 @Suite struct StateCopyTests {
@@ -108,7 +109,8 @@ import Testing
     #expect(bare.peer.nextDeadline <= bare.now.instant + .seconds(1))
     bare.advance(by: .seconds(1))
     #expect(bare.peer.isConfirmed)
-    #expect(bare.effects.contains { if case .event(.stateConfirmed) = $0 { true } else { false } })
+    #expect(bare.peer.doubt.isEmpty)
+    #expect(bare.effects.contains { if case .event(.doubtChanged) = $0 { true } else { false } })
   }
 
   @Test func aSecondPeerWithoutSeedsIsBareUntilItHasSynced() {
@@ -159,6 +161,25 @@ import Testing
     #expect(bare.peer.state.value(export.path, scope: Self.blue) == export.value)
     #expect(bare.peer.state.conflictCount == 0)
     #expect(bare.peer.isConfirmed)
+  }
+
+  /// c2 is a member of blue, and c3 of red.
+  @Test(arguments: [true, false])
+  func anAbsentClusterStopsNothingInTheSlicesOfOthers(hasVolume: Bool) {
+    var bare = BarePeer(isRestored: !hasVolume, missing: hasVolume ? nil : .slices) { set in
+      let members = ["blue/member/c1", "blue/member/c2", "red/member/c1", "red/member/c3"].map {
+        Write(path: "slice/\($0)", value: ["x": 1], counter: 1, context: VersionVector())
+      }
+      return [set.byRoot(writes: members)]
+    }
+    #expect(bare.peer.hasDefinitions && bare.peer.doubt.slices["blue"]?.awaited == ["c2"])
+    bare.saysTheSame(.clusterset)
+    bare.saysTheSame(Self.blue)
+    #expect(!bare.peer.doubt.isReadOnly("blue"))
+    bare.advance(by: .seconds(30))
+    let doubt = bare.peer.doubt
+    #expect(!doubt.covers("blue") && doubt.covers("unknown"))
+    #expect(doubt.slices == ["red": .init(awaited: ["c3"], isReadOnly: !hasVolume)])
   }
 
   @Test func theRemovalOfALostClusterEndsTheWait() {

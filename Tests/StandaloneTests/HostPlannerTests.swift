@@ -46,13 +46,14 @@ import Testing
   ) -> HostPlanner.Plan {
     let view = ClustersetView(registers)
     let observation = Observation(
-      view: view, gateway: GatewayReconciler.desired(view, cluster: "a").state)
+      view: view, gateway: GatewayReconciler.desired(view, cluster: "a").state,
+      doubt: keepsInherited ? .everything : Doubt())
     _ = planner.observe(
       observation, services: services, network: .init(routers: routers), gateways: [], tunnels: [:])
     return planner.plan(
       ClusterPlan(
         observation, endpoints: [db: endpoints + withdrawn],
-        withdrawnEndpoints: Set(withdrawn.map(\.address)), keepsInherited: keepsInherited))
+        withdrawnEndpoints: Set(withdrawn.map(\.address))))
   }
 
   private func successor(of plan: HostPlanner.Plan) -> HostPlanner {

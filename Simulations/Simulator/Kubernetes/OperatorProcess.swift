@@ -94,6 +94,7 @@ final class OperatorProcess: SimulatedPlatform {
   /// Informs the elector of siblings that have died, left or returned. Each such event causes a pass.
   private func passVerdicts() {
     let own = process.machine
+    lease.handle(.connected(own.process?.look { $0.reachesOtherCluster } == true))
     for index in site.peers where index != own.index && passesVerdicts {
       let sibling = process.simulation.machines[index].id
       let state = own.process?.look { $0.membership.state(of: sibling) }

@@ -110,7 +110,9 @@ public struct LastingPlan: Sendable {
       else { continue }
       drawn.append(Step(at: time, action: fault))
       if case .restart = fault, rng.happens(0.7) {
+        let rollOut = TrafficPlan.Action.rollOut(index, moving, readinessDelay: .zero)
         drawn.append(Step(at: time + .milliseconds(200), action: .change(change(&rng))))
+        drawn.append(Step(at: time + .milliseconds(300), action: .change(rollOut)))
       }
       time += rng.duration(upTo: .seconds(15))
     }

@@ -57,7 +57,7 @@ final class SimulatedPasses {
       case .registersChanged(let names):
         registers.formUnion(.only(Set(names)))
         wake()
-      case .peersChanged, .event(.membership(.state)), .event(.caughtUp), .event(.stateConfirmed):
+      case .peersChanged, .event(.membership(.state)), .event(.caughtUp), .event(.doubtChanged):
         wake()
       default: break
       }

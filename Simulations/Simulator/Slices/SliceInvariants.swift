@@ -105,10 +105,10 @@ public final class SliceInvariants: Observer {
   /// Its exceptions come from what the network and the platform gave the peer, never from the controller's conclusions.
   private func checkNames(_ names: NamingTable, _ index: Int, _ simulation: Simulation) {
     let (agent, present) = (agents[index], agents[index].present)
-    let isConfirmed = simulation.machines[index].process?.look { $0.isConfirmed } == true
+    let doubt = simulation.machines[index].process?.look { $0.doubt } ?? .everything
     for slice in agent.view.slices(of: agent.cluster) where slice.isActive(agent.cluster) {
       checkOwnService(slice, names, index, simulation)
-      if !isConfirmed, names.denies(slice.name, service: "unknown") {
+      if doubt.covers(slice.name), names.denies(slice.name, service: "unknown") {
         invariants.violate(
           "11: peer \(index) denies a name before its state is confirmed", simulation)
       }

@@ -20,8 +20,6 @@ final class Clients {
   /// takes a part. After this much lag, a refusal by the client's own node is the documented result.
   private static let filterPatience: Duration = .milliseconds(2_500)
 
-  static let noAddress = "the name has no address"
-
   init(of cluster: any TrafficCluster) { self.cluster = cluster }
 
   private var site: Site { cluster.site }
@@ -70,7 +68,7 @@ final class Clients {
     mayFail: (IPAddress?) -> Bool = { _ in false }
   ) -> String? {
     let current = answers.values.compactMap { $0[service]?.addresses }
-    if current.contains(where: \.isEmpty), !mayFail(nil) { return Self.noAddress }
+    if current.contains(where: \.isEmpty), !mayFail(nil) { return "the name has no address" }
     let now = site.now
     let earlier = (cached[service] ?? [:]).filter { now < $0.value }
     cached[service] = earlier

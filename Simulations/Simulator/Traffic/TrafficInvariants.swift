@@ -72,26 +72,8 @@ final class TrafficInvariants: Observer {
         guard let reason = clients.failure(calling: service, among: rehearsal.clusters) else {
           continue
         }
-        let sentence = "18: a request of c\(index + 1) for \(service) fails: \(reason)"
-        if reason == Clients.noAddress, hasStartedBlind(index) {
-          meet(.blindStart, sentence)
-        } else {
-          violate(sentence)
-        }
+        violate("18: a request of c\(index + 1) for \(service) fails: \(reason)")
       }
-    }
-  }
-
-  private func hasStartedBlind(_ index: Int) -> Bool {
-    func start(_ parts: [Outages.Part], _ clusters: [Int]) -> Instant? {
-      rehearsal.outages.start(of: parts, in: clusters, at: now, lag: .zero)
-    }
-    let others = rehearsal.clusters.indices.filter { $0 != index }
-    guard rehearsal.plan.twins != nil, let loss = start([.apiServer], [index]),
-      (start([.gossip], [index]) ?? start([.gossip, .peers], others)) != nil
-    else { return false }
-    return rehearsal.clusters[index].site.peers.contains {
-      rehearsal.simulation.machines[$0].started > loss
     }
   }
 

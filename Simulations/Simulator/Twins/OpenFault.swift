@@ -2,10 +2,6 @@
 ///
 /// Each has a seed in `Simulations/failed-seeds.txt` that has to show it, so a fix has to remove its case.
 public enum OpenFault: String, CaseIterable, Sendable {
-  /// A peer that restarts while gossip is cut does not correct the endpoints and diversions that it found.
-  case unconfirmedPeer = "unconfirmed-peer"
-  /// A peer that starts without its API server, and does not hear a cluster, has no address for that cluster's names.
-  case blindStart = "blind-start"
   /// A node goes on diverting after its agent, or the cluster's last gateway, has stopped.
   case orphanedDiversion = "orphaned-diversion"
   /// A node's own list of local Pods has one that kube-proxy has dropped.

@@ -95,12 +95,8 @@ struct TwinVerdicts {
 
   /// Judges a connection that fails.
   func onFailure(of route: TwinRule.Route) -> Verdict {
-    let verdict =
-      !route.address.isSliceAddress
-      ? onLocalFailure(route)
-      : route.client == .member ? onRemoteFailure(route) : onStrayOutsider(route)
-    if case .violation = verdict, hasRestartedAlone { return .open(.unconfirmedPeer) }
-    return verdict
+    guard route.address.isSliceAddress else { return onLocalFailure(route) }
+    return route.client == .member ? onRemoteFailure(route) : onStrayOutsider(route)
   }
 
   private func onLocalFailure(_ route: TwinRule.Route) -> Verdict {
@@ -151,16 +147,6 @@ struct TwinVerdicts {
       return .open(.orphanedDiversion)
     }
     return outage([.peers, .apiServer]) == nil ? .violation : .open(.noFailoverOnNodes)
-  }
-
-  /// True if a peer of the cluster has started during a cut of gossip that still lasts.
-  private var hasRestartedAlone: Bool {
-    guard let cut = outage([.gossip], in: rehearsal.clusters.count == 2 ? [0, 1] : [home]) else {
-      return false
-    }
-    return cluster.site.peers.contains {
-      rehearsal.simulation.machines[$0].started > cut
-    }
   }
 
   /// Returns the time since which one of these parts has been out; `nil` if all work.

@@ -25,6 +25,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case storageFailing = "StorageFailing"
   case storageLow = "StorageLow"
   case nameServerSilent = "NameServerSilent"
+  case stateUnconfirmed = "StateUnconfirmed"
 
   // Signed state.
   case trustAlarm = "TrustAlarm"
@@ -95,7 +96,8 @@ public enum FindingCode: String, CaseIterable, Sendable {
     case .gossipUDPBlocked, .gossipTCPBlocked, .versionSkew, .gatewayDegraded, .tunnelDetour,
       .pathMTULow, .storageLow, .editConflict, .clusterNotJoined, .clusterDrained, .exportConflict,
       .resolverNotForwarding, .namespaceUnlabelled, .nodeAgentMissing, .kubeProxyDown,
-      .peerDegraded, .tunnelDegraded, .singlePeer, .peerNotAdmitted, .peersOnOneNode,
+      .peerDegraded, .stateUnconfirmed, .tunnelDegraded, .singlePeer, .peerNotAdmitted,
+      .peersOnOneNode,
       .gatewaysOnOneNode, .standbyDNSDown, .stateNotSaved, .spreadShort, .spreadLimited,
       .olderSigner, .signerExpired, .quotaNearlyFull, .labelNotInGit, .reverseZoneMissing,
       .sliceMissing, .sliceStalled, .annotationIgnored, .nameAmbiguous, .limitReached:

@@ -1,5 +1,6 @@
 public import Base
 internal import Nodes
+public import Slices
 
 /// Judges a peer's own process: its identity, its volume and its name server.
 public struct PeerDiagnosis: Sendable {
@@ -25,6 +26,33 @@ public struct PeerDiagnosis: Sendable {
   public static func notJoined(node: String, cluster: String, reason: String) -> DoctorReport {
     let finding = Finding(.notJoined, "peer/\(node)", reason)
     return DoctorReport(peers: 1, answered: 1, findings: [finding.attributed(to: cluster)])
+  }
+
+  /// Returns what waits for the confirmation of the state by clusters that are not heard. The others agree within seconds.
+  public static func waits(_ doubt: Doubt, heard: Set<String>) -> [Finding] {
+    func clusters(_ wait: Doubt.Wait) -> String? {
+      let names = wait.awaited.subtracting(heard).sorted()
+      let more = names.count > 8 ? " and \(names.count - 8) more" : ""
+      return names.isEmpty ? nil : names.prefix(8).joined(separator: ", ") + more
+    }
+    var out: [Finding] = []
+    for (slice, wait) in doubt.slices.sorted(by: { $0.key < $1.key }).prefix(16) {
+      guard let names = clusters(wait) else { continue }
+      out.append(
+        Finding(
+          .stateUnconfirmed, "slice/\(slice)",
+          "it waits for \(names) since the peer's start: their services stay as they were, unknown "
+            + "names get SERVFAIL, and spreads do not shrink"
+            + (wait.isReadOnly ? "; this cluster's exports are not published" : ""), slice: slice))
+    }
+    if out.isEmpty, let names = doubt.clusterSet.flatMap(clusters) {
+      out.append(
+        Finding(
+          .stateUnconfirmed, "scope/clusterset",
+          "it waits for \(names) since the peer's start: slices that this peer does not know stay "
+            + "as they were, and unknown names outside its slices get SERVFAIL"))
+    }
+    return out
   }
 
   public var findings: [Finding] {

@@ -1,7 +1,7 @@
 public import Base
 public import Membership
 public import Replication
-internal import Slices
+public import Slices
 
 /// One peer: membership, replicated state and its spreading, composed into one state machine.
 ///
@@ -55,6 +55,8 @@ public struct Peer: Sendable {
   /// What this peer has learned already, where it began without what others know.
   var recovery: Recovery?
   var confirmation: Confirmation? = Confirmation()
+  /// The parts of the state that may be an old copy.
+  public internal(set) var doubt = Doubt.everything
   var joining: Joining
   /// Changesets that were not taken since the start.
   public internal(set) var rejectedCount: UInt64 = 0
@@ -116,7 +118,7 @@ public struct Peer: Sendable {
     if let due = tracking.nextDeadline { earliest = min(earliest, due) }
     if let due = state.nextDeadline { earliest = min(earliest, due) }
     if let due = joining.relayed.first?.due { earliest = min(earliest, due) }
-    if let due = confirmation?.notBefore { earliest = min(earliest, due) }
+    if let due = confirmation?.republishing.values.min() { earliest = min(earliest, due) }
     if trustIsDue { earliest = min(earliest, trustDue) }
     return earliest
   }
@@ -170,7 +172,7 @@ public struct Peer: Sendable {
     followState(now: now, effects: &effects)
     followJoining(now: now, effects: &effects)
     endRecovery(now: now, effects: &effects)
-    endConfirmation(now: now, effects: &effects)
+    followConfirmation(now: now, effects: &effects)
   }
 
   private mutating func start(now: Now, effects: inout [Effect]) {

@@ -162,8 +162,8 @@ public enum PeerEvent: Sendable {
   case clockBehind(String?, UInt64)
   /// A peer that began without what others know has learned it.
   case caughtUp
-  /// `Peer.isConfirmed` has become true.
-  case stateConfirmed
+  /// `Peer.doubt` has changed.
+  case doubtChanged
   case joining(JoinEvent)
   /// Own changesets could not be made; the sentence says why.
   case cannotPublish(String)

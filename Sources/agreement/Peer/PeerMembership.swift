@@ -51,6 +51,14 @@ extension Peer {
     admitted.values.contains { $0.cluster == cluster && hears($0.id, now: now) }
   }
 
+  /// Whether a peer of another cluster answers. Each change comes with an event of membership.
+  public var reachesOtherCluster: Bool {
+    admitted.values.contains {
+      $0.cluster != configuration.cluster
+        && [.alive, .degraded].contains(membership.state(of: $0.id))
+    }
+  }
+
   /// Clusters of which it hears a peer, its own included.
   public func heardClusters(now: Instant) -> Set<String> {
     Set(admitted.values.lazy.filter { hears($0.id, now: now) }.map(\.cluster))
@@ -181,6 +189,7 @@ extension Peer {
     }
     held = next
     heldScopes = next.keys.sorted()
+    confirmation?.hasChanged = true
     guard admitted[id] != nil else { return perform(out, now: now, effects: &effects) }
     for scope in heldScopes {
       guard let held = next[scope] else { continue }

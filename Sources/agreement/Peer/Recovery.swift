@@ -21,6 +21,8 @@ struct Recovery: Sendable {
   static let witnesses = 3
 
   var known: Set<Scope> = []
+  /// The known scopes of which it was decided whether all holders had lost them.
+  var examined: Set<Scope> = []
   /// Who holds a scope and says that it is empty.
   var empty: [Scope: Set<NodeID>] = [:]
   /// It knows nothing but itself, as it is new or has lost its state: its cluster must not follow that.
@@ -45,6 +47,11 @@ extension Peer {
   /// Whether this peer knows next to nothing and others may know all: a change that is not in its state may well
   /// be there, so no cluster is to act on it.
   public var isBare: Bool { recovery?.isBare == true || isJoining }
+
+  /// Whether a bare peer has the slices and their members, and lacks only the exports of some.
+  public var hasDefinitions: Bool {
+    !isJoining && admitted[id] != nil && (recovery?.isFromCopy == true || isKnown(.clusterset))
+  }
 
   /// Whether others have thrown this peer out, while its cluster takes part with other peers or waits for a new one. It
   /// hears of no change any more.
@@ -101,21 +108,27 @@ extension Peer {
     if confirmation != nil { confirm(known, by: holder) }
     guard let before = recovery, !before.known.isSuperset(of: known) else { return }
     recovery?.known.formUnion(known)
+    confirmation?.hasChanged = true
     publish(now: now, effects: &effects)
   }
 
   /// Ends it once all is known. What was learned last may name slices of this cluster that are not held yet.
   mutating func endRecovery(now: Now, effects: inout [Effect]) {
     guard let isFromCopy = recovery?.isFromCopy, isFromCopy || recovery?.known.isEmpty == false,
-      !trustIsDue, held.keys.allSatisfy(isKnown)
+      !trustIsDue
     else { return }
-    recovery = nil
-    if isFromCopy {
-      if held.keys.contains(where: wasLost) {
-        confirmation?.notBefore = now.instant + Confirmation.republishingTime
+    for scope in heldScopes
+    where isFromCopy && recovery?.examined.contains(scope) == false && isKnown(scope) {
+      recovery?.examined.insert(scope)
+      confirmation?.hasChanged = true
+      if wasLost(scope) {
+        confirmation?.republishing[scope] = now.instant + Confirmation.republishingTime
       }
       publish(now: now, effects: &effects)
     }
+    guard held.keys.allSatisfy(isKnown) else { return }
+    recovery = nil
+    confirmation?.hasChanged = true
     effects.append(.event(.caughtUp))
   }
 

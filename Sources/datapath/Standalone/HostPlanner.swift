@@ -148,8 +148,8 @@ public struct HostPlanner: Sendable {
       plan.view, cluster: cluster, local: services, endpoints: endpoints,
       allocators: plan.allocators, withdrawn: plan.withdrawnImports)
     var rules =
-      inherited.filtering(known, isKept: plan.keepsInherited)
-      + inherited.rules(beside: known, services, isKept: plan.keepsInherited)
+      inherited.filtering(known, isKept: { plan.doubt.covers($0) })
+      + inherited.rules(beside: known, services, isKept: plan.doubt.clusterSet != nil)
     for index in rules.indices {
       let view = plan.view.slices[rules[index].slice]
       rules[index].findMembers(in: view, withdrawn: plan.withdrawnEndpoints) { [network] in
@@ -160,7 +160,7 @@ public struct HostPlanner: Sendable {
       gateway: gateway, rules: rules.filter { refusals[$0.slice] == nil },
       needs: HostNeeds(
         rules, own: network.addresses, unserved: Set(refusals.keys),
-        isConfirmed: !plan.keepsInherited), refusals: refusals, endpoints: endpoints)
+        isConfirmed: plan.doubt.clusterSet == nil), refusals: refusals, endpoints: endpoints)
   }
 
   /// Leaves out withdrawn endpoints whose real address now belongs to another namespace.

@@ -19,8 +19,8 @@ public struct InheritedRules: Sendable {
   public static func saved(_ rules: [NodeSlice]) -> JSON { .array(rules.map(\.json)) }
 
   /// Keeps enforcing in slices whose known state may be older than their access rules.
-  mutating func filtering(_ known: [NodeSlice], isKept: Bool) -> [NodeSlice] {
-    if !isKept { filters = [:] }
+  mutating func filtering(_ known: [NodeSlice], isKept: (String) -> Bool) -> [NodeSlice] {
+    filters = filters.filter { isKept($0.key) }
     return known.map { slice in
       var slice = slice
       // Once the state enforces too, it is not the older one, and an admin can end the enforcement.

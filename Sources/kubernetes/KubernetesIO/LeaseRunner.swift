@@ -33,6 +33,7 @@ package actor LeaseRunner {
   /// Leaves the lease to others until `start`.
   package func resign() { handle(.release) }
   package func died(_ identity: String) { handle(.died(identity)) }
+  package func setConnected(_ isConnected: Bool) { handle(.connected(isConnected)) }
   package func lives(_ identity: String) { handle(.lives(identity)) }
 
   /// Gives the lease back, within a bounded time.

@@ -45,7 +45,10 @@ public struct Operator: Sendable {
   private var replicas: WantedReplicas
   private var intake = ChangesetIntake()
   private var nextIntakeRetry = Instant.zero
-  private var startGuard = StartGuard()
+  private var inheritance: Inheritance
+  /// The observation of the running pass, with the inherited exports.
+  private var completed: Observation?
+  private var startGuard: StartGuard
   private var sliceRollout = NodeRollout()
   private var filterRollout = FilterRollout()
   private var events: PendingEvents
@@ -64,6 +67,8 @@ public struct Operator: Sendable {
     )
     gateways = GatewayOperator(configuration.gateways, codec)
     mirrors = Mirrors(own)
+    inheritance = Inheritance(cluster: own.cluster)
+    startGuard = StartGuard(cluster: own.cluster, home: own.namespace)
     spreads = SpreadPlanner(cluster: own.cluster)
     replicas = WantedReplicas(cluster: own.cluster)
     events = PendingEvents(instance: configuration.node.short)
@@ -160,8 +165,10 @@ public struct Operator: Sendable {
     local.routesSliceAddresses = !configuration.usesGatewayPath
     local.isLeader = leadership.isLeader
     local.deployments = [:]
+    inheritance.follow(observation)
     if let objects {
-      let observation = complete(observation)
+      let observation = complete(observation, objects)
+      completed = observation
       describeServices(objects, observation, in: &local)
       replicas.complete(
         &local, services, observation.view, objects, changed: changed, effects: &effects)
@@ -173,7 +180,8 @@ public struct Operator: Sendable {
         startedAt = now.instant
         local.demoted = ImportAnnotations.demoted(in: objects, services.configuration.imports)
       }
-      gateways.observe(objects, observation, changed: changed, now: now.instant)
+      gateways.observe(
+        objects, observation, changed: changed, keptLinks: inheritance.tunnels, now: now.instant)
       if let own = gateways.published(objects, resolved: resolved) {
         (local.gateways, local.replicas) = own
       }
@@ -194,9 +202,21 @@ public struct Operator: Sendable {
     return local
   }
 
-  /// Returns the observation with the changes of the passes that had no objects.
-  private func complete(_ observation: Observation) -> Observation {
-    var out = observation
+  /// Returns the observation with the changes of the passes that had no objects, and with the inherited exports.
+  private mutating func complete(_ observation: Observation, _ objects: ClusterObjects)
+    -> Observation
+  {
+    let takesOver = leadership.mayWrite && !hasTakenOver
+    if takesOver {
+      startGuard.restart()
+      gateways.takeOver()
+      hasTakenOver = true
+    }
+    if takesOver || startedAt == nil, !observation.doubt.isEmpty {
+      let links = gateways.writtenLinks(objects)
+      inheritance.read(objects, imports: services.configuration.imports, links: links)
+    }
+    var out = inheritance.complete(observation, objects, exportType: services.configuration.exports)
     if hasMissedView { out.change = nil }
     return out
   }
@@ -220,8 +240,9 @@ public struct Operator: Sendable {
   }
 
   private mutating func describeNodes(_ objects: ClusterObjects, in local: inout LocalCluster) {
+    // The addresses in an outdated slice are adopted when its definition arrives.
     local.inheritedEndpoints = nodes.inheritedEndpoints(
-      objects, changed: changed, mayWrite: leadership.mayWrite)
+      objects, changed: changed, mayWrite: leadership.mayWrite && inheritance.outdated.isEmpty)
     let place: ResourceType = configuration.usesGatewayPath ? .deployments : .nodes
     guard changed.contains(where: { $0.type == place || $0.type == .nodeNetworks }) else { return }
     local.nodes = NodeNetworkPlanner.nodes(
@@ -238,10 +259,13 @@ public struct Operator: Sendable {
     var report = DataPathReport()
     guard let objects else { return report }
     var plan = given
-    plan.observation = complete(given.observation)
+    plan.observation = completed.take() ?? given.observation
     let changed = changed.drain()
     hasMissedView = false
 
+    let facts = StartGuard.Facts(
+      doubt: plan.doubt, outdated: inheritance.outdated, objects: objects,
+      consent: configuration.consent)
     var imports = services.plan(
       objects, plan.view, reachability: plan.reachability,
       refusals: plan.refusals.compactMapValues(\.first?.reason), now: now.wall)
@@ -252,7 +276,10 @@ public struct Operator: Sendable {
     actions += cluster.plan(
       plan.view, objects, changed: changed, isViewChanged: plan.observation.hasSliceChanges,
       services: services)
-    var dataPath = nodes.plan(plan, objects, changed: changed, services: services, now: now.instant)
+    let networks = nodes.plan(
+      plan, objects, changed: changed, services: services, outdated: facts.consenting,
+      now: now.instant)
+    var dataPath = networks
     sliceRollout.update(
       objects, isViewChanged: plan.observation.hasSliceChanges, isWritten: dataPath.isEmpty)
     // A gateway gets a new address and its permit in one document.
@@ -282,19 +309,24 @@ public struct Operator: Sendable {
 
     let paused = services.changedEndpointSlices(of: filterRollout.waiting.keys)
     if !paused.isEmpty { imports.removeAll { paused.contains($0.id) } }
-    actions += dataPath + imports
-    // A follower does not plan the gateways, so their first comparison is that of the takeover.
-    let allowed = startGuard.allowed(actions, keepsInherited: plan.keepsInherited) {
-      [hasTakenOver] id in
-      !hasTakenOver && (changed.contains(id) || gatewayActions.contains { $0.id == id })
+    let settings = startGuard.settings(actions + gatewayActions, facts)
+    let late = Set(gatewayActions.map(\.id))
+    let allowed =
+      settings.filter { !late.contains($0.id) } + networks
+      + settings.filter { late.contains($0.id) }
+      + startGuard.imports(imports, facts, services: services)
+    report.inheritedSlices = inheritance.slices
+    if !hasTakenOver, !plan.doubt.isEmpty {
+      // The leader may have written what this peer's state lacks.
+      let differing = imports.filter(\.takesAway).compactMap { facts.slice(of: $0.id) }
+      report.inheritedSlices.formUnion(differing.filter { plan.doubt.covers($0) })
     }
-    if leadership.mayWrite { hasTakenOver = true }
     let catchUpLeft = (startedAt ?? now.instant) + Self.catchUpTime - now.instant
     let isCatchingUp =
       !leadership.isLeader && leadership.holder != configuration.node.hex && catchUpLeft > .zero
       && (!report.unfiltered.isEmpty || imports.contains { $0.id.type == .endpointSlices })
     if isCatchingUp { report.recheckAfter = min(catchUpLeft, report.recheckAfter ?? catchUpLeft) }
-    report.hasInherited = allowed.count < actions.count || isCatchingUp
+    report.hasInherited = isCatchingUp
     // No change waits for these: it is in force when the clusters act by it, not when their Pods run.
     let scaling = spreads.actions(plan.scaleOrders, objects)
     if leadership.mayWrite { effects.append(.write(scaling + allowed)) }

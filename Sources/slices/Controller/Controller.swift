@@ -1,6 +1,7 @@
 public import Base
 internal import Naming
 internal import Peer
+internal import Replication
 public import Slices
 
 /// Decides what this cluster does with the agreed state, in which order, and when. It runs on every platform and in the
@@ -39,8 +40,8 @@ public struct Controller: Sendable {
     case reading
     case observing(PeerSnapshot, Observation)
     case configuring(Pass)
-    /// The table is served if the platform has inherited nothing.
-    case recalling(fallback: NamingTable?)
+    /// The table is served if the platform has inherited nothing, and for the slices that are not among `slices`.
+    case recalling(fallback: NamingTable?, slices: Changes<String>)
   }
 
   /// The part of a pass that waits for the platform's report.
@@ -56,7 +57,8 @@ public struct Controller: Sendable {
   /// How long names wait at the start for the cluster's services, which decide the addresses that names have here.
   /// After that they follow from the state alone, so that a cluster whose API server is down has names.
   static let observationTimeout: Duration = .seconds(5)
-  /// How long a peer with a sibling waits at the start for a confirmed state, before it leads without one.
+  /// How long a peer with a sibling waits at the start for a confirmed state, before it leads without one. A peer
+  /// that lacks the exports of a slice waits as long for them, before it acts without them.
   static let confirmationTimeout: Duration = .seconds(5)
   /// A suspect member becomes silent without any event, so passes repeat at this interval while there is one.
   static let suspicionInterval: Duration = .milliseconds(500)
@@ -77,7 +79,12 @@ public struct Controller: Sendable {
   private var phase = Phase.idle
   private var schedule = PassSchedule()
   private var startedAt: Instant?
+  /// The time from which the peer has had the slices, but not all their exports.
+  private var partialSince: Instant?
   private var registers = RegisterMirror()
+  private var drafts = ExportDrafts()
+  /// The scopes in which the peer could not sign in the last pass.
+  private var wasReadOnly: Set<Scope> = []
   private var isCandidate: Bool?
   /// The reported reasons why this cluster cannot serve slices, keyed by slice.
   private var failures: [String: String] = [:]
@@ -127,8 +134,9 @@ public struct Controller: Sendable {
       plan(local, peer, observation, now: now, effects: &effects)
     case (.configured(let report), .configuring(let pass)):
       announce(report, pass, now: now, effects: &effects)
-    case (.recalled(let inherited), .recalling(let fallback)):
-      let table = inherited.map { NamingTable($0, configuration) } ?? fallback
+    case (.recalled(let inherited), .recalling(let fallback, let slices)):
+      let table =
+        inherited.map { NamingTable($0, configuration, only: slices, beside: fallback) } ?? fallback
       if let table { effects.append(.serveNames(table)) }
       endPass(now: now)
     case (.tick, _), (.snapshot, _), (.observed, _), (.configured, _), (.recalled, _): break
@@ -147,33 +155,48 @@ public struct Controller: Sendable {
   // MARK: The peer's state
 
   private mutating func follow(_ peer: PeerSnapshot, now: Now, effects: inout [Effect]) {
-    let mayLead = peer.standing.mayPublish && !defersToSibling(peer, now: now.instant)
+    let isWaiting = awaitsState(peer, now: now.instant)
+    let mayLead = !isWaiting && peer.standing.mayPublish && !defersToSibling(peer, now: now.instant)
     if exchange(&isCandidate, with: mayLead) != mayLead {
       effects.append(.setLeaderCandidate(mayLead))
     }
     // A pass without the state would take every slice for deleted.
-    guard peer.standing != .unsynced else {
+    guard !isWaiting else {
       hasState = false
-      phase = .recalling(fallback: nil)
+      phase = .recalling(fallback: nil, slices: .all)
       return effects.append(.recall)
     }
     hasState = true
     registers.apply(peer.registers)
     var change: ViewChange?
+    let (source, redrafted) = (drafted, exchange(&drafts.changed, with: []))
     if case .only(let paths) = peer.registers.paths {
-      change = view.update(paths: paths.sorted(), from: registers)
+      change = view.update(paths: paths.union(redrafted).sorted(), from: source)
     } else {
-      view.rebuild(from: registers)
+      view.rebuild(from: source)
     }
     if peer.hasSuspects { schedule.request(at: now.instant + Self.suspicionInterval) }
     var (gateway, waiting) = GatewayReconciler.desired(view, cluster: cluster)
     let missed = peer.missedClusters
     if !missed.isEmpty { gateway.doubted = missed.intersection(gateway.tunnels.map(\.cluster)) }
     let observation = Observation(
-      view: view, change: change, gateway: resolved.applied(to: gateway), waiting: waiting)
+      view: view, change: change, gateway: resolved.applied(to: gateway), waiting: waiting,
+      doubt: peer.doubt)
     spreads.follow(observation, paths: peer.registers.paths, in: registers)
     phase = .observing(peer, observation)
     effects.append(.observe(observation))
+  }
+
+  private var drafted: DraftedRegisters { DraftedRegisters(signed: registers, drafts: drafts.all) }
+
+  /// Returns true while the peer lacks its state, and could still receive it soon.
+  private mutating func awaitsState(_ peer: PeerSnapshot, now: Instant) -> Bool {
+    partialSince = peer.standing == .partial ? partialSince ?? now : nil
+    guard let end = partialSince.map({ $0 + Self.confirmationTimeout }), now < end else {
+      return peer.standing == .unsynced
+    }
+    schedule.request(at: end)
+    return true
   }
 
   /// Returns true while this peer's state may be an old copy, and another peer of the cluster may have a better one.
@@ -201,7 +224,9 @@ public struct Controller: Sendable {
     imports.update(observation, now: now.instant)
     gatewayHosts = GatewayHost.all(in: observation.gateway, own: local.gateways, of: cluster)
     guard let services = local.services else {
-      let table = nameTable(local, peer, observation, unfiltered: [])
+      var known = local
+      if local.serviceAddresses != nil { known.reached = exports.lastKnownEndpoints(view) }
+      let table = nameTable(known, peer, observation, unfiltered: [])
       let timeout = (startedAt ?? now.instant) + Self.observationTimeout
       if now.instant < timeout {
         schedule.request(at: timeout)
@@ -231,8 +256,7 @@ public struct Controller: Sendable {
           allocators: exports.allocators, endpoints: exports.endpoints, changedServices: changed,
           withdrawnEndpoints: exports.withdrawnAddresses,
           withdrawnImports: imports.withdrawn, grownImports: imports.grown,
-          refusals: exports.refusals, spreads: spreads.statuses, scaleOrders: spreads.orders,
-          keepsInherited: peer.standing != .confirmed)))
+          refusals: exports.refusals, spreads: spreads.statuses, scaleOrders: spreads.orders)))
   }
 
   private mutating func nameTable(
@@ -265,7 +289,7 @@ public struct Controller: Sendable {
         cluster: cluster, zones: configuration.zones, sources: sources,
         changed: local.readdressed.union(released), clients: clients,
         servers: configuration.servers,
-        isComplete: peer.standing == .confirmed, withheld: local.withheld))
+        doubt: peer.doubt, withheld: local.withheld))
   }
 
   // MARK: What clients and other clusters learn
@@ -277,13 +301,16 @@ public struct Controller: Sendable {
     schedule.request(at: report.nextRenewal, now: now)
     let table = nameTable(pass.local, pass.peer, pass.observation, unfiltered: report.unfiltered)
     // Inherited objects show services that an old state lacks. A removed peer's state only gets older.
-    let prefersInherited = report.hasInherited || pass.peer.standing == .removed
+    let inherited: Changes<String> =
+      report.hasInherited || pass.peer.standing == .removed ? .all : .only(report.inheritedSlices)
+    let prefersInherited = !inherited.isEmpty
     if !prefersInherited { effects.append(.serveNames(table)) }
     reportFailures(report.failures, pass.observation, effects: &effects)
     publish(report, pass, now: now, effects: &effects)
     awaited.formUnion(pass.observation.change?.slices ?? Set(view.slices.keys))
     if !report.isLagging, pass.peer.standing.mayPublish {
       var unserved = pass.unconnected.union(report.unsettled).union(report.failures.keys)
+      unserved.formUnion(pass.peer.doubt.slices.filter(\.value.isReadOnly).keys)
       // One peer's report counts for its cluster, so a follower waits for the leader's exports.
       if !pass.local.isLeader {
         unserved.formUnion(exports.unpublished(among: awaited, unserved: report.unserved, view))
@@ -292,7 +319,7 @@ public struct Controller: Sendable {
       effects.append(.reportInForce(version: pass.peer.version, except: unserved))
     }
     guard prefersInherited else { return endPass(now: now) }
-    phase = .recalling(fallback: table)
+    phase = .recalling(fallback: table, slices: inherited)
     effects.append(.recall)
   }
 
@@ -311,19 +338,26 @@ public struct Controller: Sendable {
   private mutating func publish(
     _ report: DataPathReport, _ pass: Pass, now: Now, effects: inout [Effect]
   ) {
-    guard pass.local.isLeader, !report.mayBeReplaced, pass.peer.standing.mayPublish else {
-      return exports.forgetPublished()
-    }
-    var writes = exports.writes(unserved: report.unserved, view, registers, now: now)
+    let mayPublish = pass.local.isLeader && !report.mayBeReplaced && pass.peer.standing.mayPublish
+    let readOnly = Set(pass.peer.doubt.slices.filter(\.value.isReadOnly).keys.map(Scope.slice))
+    drafts.keep { pass.local.isLeader && readOnly.contains($0) }
+    // The registers that another peer has written or returned may differ for any service.
+    if !mayPublish || !wasReadOnly.isSubset(of: readOnly) { exports.forgetPublished() }
+    wasReadOnly = readOnly
+    defer { if !drafts.changed.isEmpty { schedule.request() } }
+    guard mayPublish else { return }
+    var writes = exports.writes(unserved: report.unserved, view, drafted, now: now)
     schedule.request(at: exports.nextPublication)
     if !pass.local.isComplete { writes.removeAll { $0.value == nil } }
-    if pass.peer.standing == .confirmed {
+    for write in writes where readOnly.contains(write.scope) { drafts.add(write, over: registers) }
+    if pass.peer.doubt.clusterSet == nil {
       writes += records.claimsWrites(view, registers, now: now.instant)
       schedule.request(at: records.nextDeadline)
     }
     writes += spreads.writes(view, registers, now: now.instant)
     schedule.request(at: spreads.nextDeadline)
     writes += pass.gatewayWrites + records.consentWrites(pass.local.consent, registers)
+    writes.removeAll { readOnly.contains($0.scope) }
     guard !writes.isEmpty else { return }
     effects.append(
       .publish(writes.map { LocalRegister(scope: $0.scope, path: $0.path, value: $0.value) }))

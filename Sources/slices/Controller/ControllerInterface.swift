@@ -56,18 +56,21 @@ public struct Observation: Sendable {
   public var gateway: GatewayState
   /// The tunnels that cannot be set up yet.
   public var waiting: [GatewayReconciler.Waiting]
+  /// The parts of the view that may be an old copy. For those the platform keeps what it found of other clusters at its start.
+  public var doubt: Doubt
 
   /// True if more than services may have changed.
   public var hasSliceChanges: Bool { change?.slices.isEmpty != true }
 
   public init(
     view: ClustersetView, change: ViewChange? = nil, gateway: GatewayState = GatewayState(),
-    waiting: [GatewayReconciler.Waiting] = []
+    waiting: [GatewayReconciler.Waiting] = [], doubt: Doubt = Doubt()
   ) {
     self.view = view
     self.change = change
     self.gateway = gateway
     self.waiting = waiting
+    self.doubt = doubt
   }
 
   /// Returns the services of a slice that changed.
@@ -102,10 +105,9 @@ public struct ClusterPlan: Sendable {
   public var refusals: [ServiceName: [ServiceExportReconciler.Refusal]]
   public var spreads: [SpreadStatus]
   public var scaleOrders: [ScaleOrder]
-  /// True while the state may be an old copy. The platform then keeps what it found at its start and the state lacks.
-  public var keepsInherited: Bool
 
   public var view: ClustersetView { observation.view }
+  public var doubt: Doubt { observation.doubt }
 
   public init(
     _ observation: Observation, members: [PeerSnapshot.Member] = [],
@@ -114,7 +116,7 @@ public struct ClusterPlan: Sendable {
     changedServices: Changes<ServiceName> = .all, withdrawnEndpoints: Set<IPAddress> = [],
     withdrawnImports: [String: [ServiceExport]] = [:], grownImports: Set<ServiceName> = [],
     refusals: [ServiceName: [ServiceExportReconciler.Refusal]] = [:], spreads: [SpreadStatus] = [],
-    scaleOrders: [ScaleOrder] = [], keepsInherited: Bool = false
+    scaleOrders: [ScaleOrder] = []
   ) {
     self.observation = observation
     self.members = members
@@ -128,7 +130,6 @@ public struct ClusterPlan: Sendable {
     self.refusals = refusals
     self.spreads = spreads
     self.scaleOrders = scaleOrders
-    self.keepsInherited = keepsInherited
   }
 }
 
@@ -146,6 +147,8 @@ public struct DataPathReport: Hashable, Sendable {
   public var isLagging = false
   /// True if the platform keeps imports that differ from the plan, and they are the better source of names.
   public var hasInherited = false
+  /// The slices for which that is so, if it is not so for all.
+  public var inheritedSlices: Set<String> = []
   /// True if this peer cannot confirm that it still leads, and another peer of its cluster could have taken over. The two
   /// would overwrite each other's exports, so this one publishes nothing.
   public var mayBeReplaced = false

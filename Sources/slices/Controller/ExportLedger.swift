@@ -199,6 +199,33 @@ struct ExportLedger: Sendable {
 
   // MARK: The endpoints of another process
 
+  /// Returns the published endpoints at their real addresses, for a cluster whose clients cannot call its own slice addresses
+  /// and whose Pods are not known yet. The saved allocations have no real address of an endpoint with a hostname.
+  func lastKnownEndpoints(_ view: ClustersetView) -> [ServiceName: [ServiceEndpoint]] {
+    var out: [ServiceName: [ServiceEndpoint]] = [:]
+    for slice in view.slices(of: cluster) where slice.network?.overlay != SliceOverlay.none {
+      var real: [IPAddress: IPAddress] = [:]
+      for (key, address) in allocators[slice.name]?.allocations ?? [:] {
+        guard case .endpoint(_, let name) = key, let target = IPAddress(name),
+          let published = slice.network?.address(address, in: target.family)
+        else { continue }
+        real[published] = target
+      }
+      for export in slice.exports where export.cluster == cluster {
+        out[export.service] = export.endpoints.compactMap { endpoint in
+          // With ordinary names, nodes lead the slice address of a member to its Pod.
+          guard let target = real[endpoint.address] else {
+            return slice.dns.ordinaryNames && !endpoint.hostname.isEmpty ? endpoint : nil
+          }
+          var own = endpoint
+          own.address = target
+          return own
+        }
+      }
+    }
+    return out
+  }
+
   /// Returns the services that have to be compared with the inherited endpoints again.
   private mutating func servicesToAdopt(_ local: LocalCluster, _ observation: Observation)
     -> Set<ServiceName>

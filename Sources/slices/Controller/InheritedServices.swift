@@ -9,6 +9,10 @@ public struct InheritedServices: Sendable {
   public var slices: [SliceView]
   /// The addresses of imports, keyed by slice.
   public var addresses: [String: [ServiceName: [IPAddress]]]
+  /// The namespaces that take part in a slice; `nil` for all. Names in the others resolve to endpoints.
+  public var importedNamespaces: Set<String>?
+  /// The namespaces for which another slice answers, keyed by the slice that has services in them.
+  public var hiddenNamespaces: [String: Set<String>] = [:]
   /// See `Reachability.demoted`.
   public var demoted: Set<String>
   /// This cluster's name; empty if the objects do not show it.
@@ -26,23 +30,33 @@ public struct InheritedServices: Sendable {
 }
 
 extension NamingTable {
-  /// Creates a table of inherited services. It is incomplete, so the name server denies no name.
-  public convenience init(_ inherited: InheritedServices, _ configuration: Controller.Configuration)
-  {
-    let names = inherited.slices.map { slice in
+  /// Creates a table of inherited services. It is incomplete, so the name server denies none of their names.
+  ///
+  /// - Parameters:
+  ///   - slices: the slices whose names are the inherited ones.
+  ///   - own: the table that has the names of the other slices.
+  public convenience init(
+    _ inherited: InheritedServices, _ configuration: Controller.Configuration,
+    only slices: Changes<String> = .all, beside own: NamingTable? = nil
+  ) {
+    let others = (own?.slices ?? []).filter { !slices.contains($0.slice) }
+    let names = inherited.slices.filter { slices.contains($0.name) }.map { slice -> SliceNames in
       var reachability = Reachability(
         local: configuration.cluster.isEmpty ? inherited.cluster : configuration.cluster,
         reachable: Set(slice.exports.map(\.cluster)))
       reachability.demoted = inherited.demoted
-      let sources = NameSources(
+      var sources = NameSources(
         reachability: reachability,
         serviceAddresses: inherited.addresses[slice.name] ?? [:], hasServiceAddresses: true,
         localEndpoints: inherited.localEndpoints)
+      sources.importedNamespaces = inherited.importedNamespaces
+      sources.hiddenNamespaces = inherited.hiddenNamespaces[slice.name] ?? []
       return SliceNames(slice, sources)
     }
     self.init(
-      zones: configuration.zones, slices: names,
-      clients: ClientViews(others: Set(inherited.slices.map(\.name))),
-      servers: configuration.servers, isComplete: false)
+      zones: configuration.zones, slices: names + others,
+      clients: ClientViews(others: Set((names + others).map(\.slice))),
+      servers: configuration.servers, isComplete: false,
+      completeSlices: (own?.completeSlices ?? [:]).filter { !slices.contains($0.key) })
   }
 }

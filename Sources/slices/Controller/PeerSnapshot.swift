@@ -2,7 +2,7 @@ public import Base
 public import Membership
 public import Peer
 public import Replication
-internal import Slices
+public import Slices
 
 /// The state of the peer at one moment. It is taken on the peer's loop, and a pass works with it on another thread.
 public struct PeerSnapshot: Sendable {
@@ -10,13 +10,15 @@ public struct PeerSnapshot: Sendable {
   public enum Standing: Hashable, Sendable {
     /// The peer is new or has lost its volume, and has not received the state yet.
     case unsynced
+    /// The peer has the slices and their members. It lacks the exports of some, which no other member has sent yet.
+    case partial
     /// The state may be an old copy: no other cluster has confirmed it since the start.
     case unconfirmed
     case confirmed
     /// An admin removed this peer, and its cluster stays. The peer receives no more changes.
     case removed
 
-    var mayPublish: Bool { self == .unconfirmed || self == .confirmed }
+    var mayPublish: Bool { self != .unsynced && self != .removed }
   }
 
   public struct Member: Sendable {
@@ -48,16 +50,18 @@ public struct PeerSnapshot: Sendable {
   /// The value of `Peer.stateVersion`.
   public var version: UInt64
   public var standing: Standing
+  public var doubt: Doubt
   /// The admitted peers, ascending by ID.
   public var members: [Member]
 
   public init(
     registers: RegisterUpdate, version: UInt64 = 0, standing: Standing = .confirmed,
-    members: [Member] = []
+    doubt: Doubt? = nil, members: [Member] = []
   ) {
     self.registers = registers
     self.version = version
     self.standing = standing
+    self.doubt = doubt ?? (standing == .confirmed ? Doubt() : .everything)
     self.members = members
   }
 
@@ -67,7 +71,9 @@ public struct PeerSnapshot: Sendable {
   public init(_ peer: Peer, changed: Changes<RegisterName>, now: Instant) {
     standing =
       peer.isBare
-      ? .unsynced : peer.isRemoved ? .removed : peer.isConfirmed ? .confirmed : .unconfirmed
+      ? (peer.hasDefinitions ? .partial : .unsynced)
+      : peer.isRemoved ? .removed : peer.doubt.isEmpty ? .confirmed : .unconfirmed
+    doubt = standing == .removed ? .everything : peer.doubt
     registers = RegisterUpdate(
       standing == .unsynced ? .nothing : changed, from: StateRegisters(state: peer.state))
     version = peer.stateVersion

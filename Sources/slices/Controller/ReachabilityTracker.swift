@@ -62,6 +62,8 @@ struct ReachabilityTracker: Sendable {
         others.contains($0.key) && !found.reachable.contains($0.key) && $0.value > time.instant
       }
       (giveUpAt[slice.name], found.faltering) = (ends, Set(ends.keys))
+      // Before the platform has read anything, tunnels may work that gossip cannot judge.
+      if local.services == nil { found.faltering = others.subtracting(found.reachable) }
       deadlines += ends.values.map {
         now.milliseconds + UInt64(($0 - time.instant).nanoseconds / 1_000_000) + 1
       }

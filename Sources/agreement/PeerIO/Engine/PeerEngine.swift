@@ -411,7 +411,7 @@ package final class PeerEngine: Sendable {
       logger.notice("synced with other peers")
       try? store.clearRestored()
       for observer in bound.value.observers { observer(.caughtUp) }
-    case .stateConfirmed:
+    case .doubtChanged:
       for observer in bound.value.observers { observer(.caughtUp) }
     case .clockBehind(let cluster, let milliseconds): clockIsBehind(cluster, milliseconds)
     case .joining(let event): note(event)

@@ -14,6 +14,7 @@ public import Base
 ///   over, and steps down before it writes anything.
 /// - A follower takes over at once when membership has confirmed the holder's death, instead of
 ///   waiting for the lease to expire. Optimistic concurrency decides between several followers.
+///   A follower that reaches no other cluster waits: the fault may be its own.
 public struct LeaseElector: Sendable {
   public struct Configuration: Hashable, Sendable {
     public var lease: ObjectKey
@@ -47,6 +48,8 @@ public struct LeaseElector: Sendable {
     case died(String)
     /// It was heard again.
     case lives(String)
+    /// Whether a peer of another cluster answers.
+    case connected(Bool)
     /// Gives the lease back, so that another need not wait.
     case release
     case tick
@@ -76,9 +79,15 @@ public struct LeaseElector: Sendable {
   private var changedAt = Instant.zero
   private var renewedAt: Instant?
   private var dead: Set<String> = []
+  private var isConnected = false
+  /// The time in which no verdict counts, after another replica has taken the lease from this one. It doubles each time:
+  /// replicas that only cannot hear each other would otherwise take the lease in turns.
+  private var truce: (end: Instant, length: Duration)?
   private var call: Call = 0
   private var pending: Pending?
   private var isReleasing = false
+
+  private static let longestTruce: Duration = .seconds(3_600)
 
   private enum Pending: Hashable, Sendable { case read, write(asked: Instant), release }
 
@@ -112,8 +121,11 @@ public struct LeaseElector: Sendable {
     case .died(let identity):
       guard identity != configuration.identity else { return }
       dead.insert(identity)
-      if role == .follower, holder == identity, !isReleasing { read(now, &effects) }
-    case .lives(let identity): dead.remove(identity)
+      if holder == identity, mayDisplaceHolder(now.instant) { read(now, &effects) }
+    case .lives(let identity): if dead.remove(identity) != nil { truce = nil }
+    case .connected(let isConnected):
+      guard exchange(&self.isConnected, with: isConnected) != isConnected else { return }
+      if mayDisplaceHolder(now.instant) { read(now, &effects) }
     case .release: release(now, &effects)
     case .tick:
       guard now.instant >= nextDeadline else { return }
@@ -253,13 +265,22 @@ public struct LeaseElector: Sendable {
 
   private mutating func decide(_ now: Now, _ effects: inout [Effect]) {
     guard !isReleasing, let lease else { return }
-    if holder == configuration.identity || holder.isEmpty || dead.contains(holder)
-      || isExpired(now.instant)
+    if holder == configuration.identity || holder.isEmpty || isExpired(now.instant)
+      || mayDisplaceHolder(now.instant)
     {
       return write(over: lease, now, &effects)
     }
+    if role == .holder {
+      let length = min(truce.map { $0.length * 2 } ?? configuration.duration, Self.longestTruce)
+      truce = (now.instant + length, length)
+    }
     become(.follower, &effects)
     schedule(now)
+  }
+
+  private func mayDisplaceHolder(_ now: Instant) -> Bool {
+    role == .follower && !isReleasing && isConnected && dead.contains(holder)
+      && now >= truce?.end ?? now
   }
 
   /// What the holder asked for counts, within reason: a value from outside must not lock everyone
@@ -273,8 +294,7 @@ public struct LeaseElector: Sendable {
   private mutating func become(_ role: Role, _ effects: inout [Effect]) {
     guard role != self.role else { return }
     self.role = role
-    // A verdict counts once. Replicas that only cannot hear each other would take the lease in turns for ever.
-    if role == .follower { renewedAt = nil } else { dead = [] }
+    if role == .follower { renewedAt = nil }
     effects.append(.became(role))
   }
 

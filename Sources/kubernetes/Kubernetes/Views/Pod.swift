@@ -44,6 +44,14 @@ extension K8s {
       }
     }
 
+    /// True if a node would do if it had room (`Fits` of the scheduler's plugin `NodeResourcesFit`).
+    public var lacksResources: Bool {
+      StatusCondition.all(in: object.status).contains {
+        $0.type == "PodScheduled"
+          && $0.message.split(separator: " ").contains { $0 == "Insufficient" || $0 == "Too" }
+      }
+    }
+
     /// True if the scheduler has tried and found no node.
     public var isUnschedulable: Bool {
       StatusCondition.all(in: object.status).contains {

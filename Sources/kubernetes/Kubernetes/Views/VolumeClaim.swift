@@ -15,5 +15,8 @@ extension K8s {
       object.status["phase"] == "Bound"
         && annotations["volume.kubernetes.io/storage-provisioner"] != nil
     }
+
+    /// The node for which the volume was made (`AnnSelectedNode` of the same package); `nil` if it was made before a Pod.
+    public var selectedNode: String? { annotations["volume.kubernetes.io/selected-node"] }
   }
 }

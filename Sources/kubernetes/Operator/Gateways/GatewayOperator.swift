@@ -58,17 +58,28 @@ struct GatewayOperator: Sendable {
 
   // MARK: Observing
 
+  /// Returns the clusters to which the gateways' Secrets have tunnels.
+  mutating func writtenLinks(_ objects: ClusterObjects) -> Set<SliceTrace.Link> {
+    var out: Set<SliceTrace.Link> = []
+    for replica in 0..<max(0, configuration.replicas) {
+      out.formUnion(plans.links(replica, secret(of: replica, in: objects)))
+    }
+    return out
+  }
+
+  /// - Parameter keptLinks: see `Inheritance.tunnels`.
   mutating func observe(
-    _ objects: ClusterObjects, _ observation: Observation, changed: Changes<ObjectID>, now: Instant
+    _ objects: ClusterObjects, _ observation: Observation, changed: Changes<ObjectID>,
+    keptLinks: Set<SliceTrace.Link>, now: Instant
   ) {
     places.update(objects, changed: changed)
     reports.update(objects, changed: changed, now: now)
     if changed.contains(where: { affectsWorkloads($0, objects) }) || observation.hasSliceChanges
-      || observation.gateway != gateway
+      || observation.gateway != gateway || keptLinks != plans.keptLinks
     {
       (planned, digests) = (nil, [:])
     }
-    gateway = observation.gateway
+    (gateway, plans.keptLinks) = (observation.gateway, keptLinks)
     let settings = gateway.devices.compactMap {
       observation.view.slices[$0.slice]?.member(cluster)?.gatewaySettings
     }
@@ -236,6 +247,9 @@ struct GatewayOperator: Sendable {
 
   /// Forgets the plans of a leader that this peer no longer is.
   mutating func stepDown() { (planned, outcome) = (nil, GatewayPlans.Outcome()) }
+
+  /// Makes the next plans compare themselves with the Secrets, which another peer has written.
+  mutating func takeOver() { plans.inherited = [:] }
 
   /// Returns the requests that make the gateways' objects follow the last observation.
   mutating func actions(

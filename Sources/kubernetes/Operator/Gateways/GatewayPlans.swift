@@ -45,6 +45,10 @@ struct GatewayPlans: Sendable {
   /// The keys and certificates that the adapter has made. They are used until the Secrets have them.
   private var keys: [Int: [UInt8]] = [:]
   private var issued: [Place: TunnelIdentity] = [:]
+  /// See `Inheritance.tunnels`.
+  var keptLinks: Set<SliceTrace.Link> = []
+  /// Keyed by replica. The first plan of each term as the leader finds them.
+  var inherited: [Int: InheritedTunnels] = [:]
 
   init(_ configuration: Operator.Gateways, _ codec: GatewayCodec) {
     self.configuration = configuration
@@ -66,6 +70,11 @@ struct GatewayPlans: Sendable {
     }
     decoded[replica] = (text, own)
     return own
+  }
+
+  /// Returns the clusters to which the plan in a gateway's Secret has tunnels.
+  mutating func links(_ replica: Int, _ secret: K8s.Secret?) -> [SliceTrace.Link] {
+    (stored(replica, secret)?.plan.peers ?? []).map { .init(slice: $0.slice, cluster: $0.cluster) }
   }
 
   /// Returns the public half of the key in a gateway's Secret.
@@ -115,9 +124,16 @@ struct GatewayPlans: Sendable {
       }
       // A plan that lacks a new slice would be replaced a moment later.
       guard !isAwaited else { continue }
+      var plan = tunnels(gateway, replica, leaves)
+      if inherited[replica] == nil {
+        let written = keptLinks.isEmpty ? nil : files[replica]?.plan
+        inherited[replica] = InheritedTunnels(written: written, planned: plan)
+      }
+      inherited[replica]?.release(planned: plan, keeping: keptLinks)
+      inherited[replica]?.apply(to: &plan, doubted: gateway.doubted)
       let file = GatewayPlanFile(
         cluster: planner.configuration.cluster, replica: "\(replica)", listen: configuration.listen,
-        staticKey: key, workers: configuration.workers, plan: tunnels(gateway, replica, leaves))
+        staticKey: key, workers: configuration.workers, plan: plan)
       guard let json = codec.encode(file) else { continue }
       if json.count <= GatewayWorkloads.planLimit {
         out.plans[replica] = json
@@ -140,6 +156,7 @@ struct GatewayPlans: Sendable {
     var gateway = gateway
     gateway.doubted = Set(file.plan.peers.lazy.filter(\.isDoubted).map(\.cluster))
     file.plan = tunnels(gateway, replica, Dictionary(leaves) { $1 })
+    inherited[replica]?.apply(to: &file.plan, doubted: gateway.doubted)
     return codec.encode(file).map(codec.digest)
   }
 

@@ -83,6 +83,8 @@ public struct NodeNetworkPlanner: Sendable {
   private(set) var named = NodeMembers()
   private var withdrawnImports: [String: [ServiceExport]] = [:]
   private var namespaces: [String: String] = [:]
+  /// See `Inheritance.outdated`; without the namespaces that do not consent.
+  private var outdated: [String: Set<String>] = [:]
   private var dirty: Set<String> = []
   private var actions: [String: [ObjectDiffer.Action]] = [:]
   private var isStale = true
@@ -151,10 +153,11 @@ public struct NodeNetworkPlanner: Sendable {
   /// - Parameters:
   ///   - changed: the objects that changed since the last call.
   ///   - services: the planner of services, after its own `plan` of this pass.
+  ///   - outdated: the slices whose definition is an old one, each with the namespaces that it lacks.
   /// - Returns: all outstanding requests.
   public mutating func plan(
     _ plan: ClusterPlan, _ objects: ClusterObjects, changed: Changes<ObjectID>,
-    services: ServicePlanner, now: Instant
+    services: ServicePlanner, outdated: [String: Set<String>] = [:], now: Instant
   ) -> [ObjectDiffer.Action] {
     guard Self.isReadable(objects) else {
       isStale = true
@@ -169,6 +172,11 @@ public struct NodeNetworkPlanner: Sendable {
       frames.update(objects, changed: isWhole ? .all : changed) || connected != known
     let isLayoutChanged = updateLayout(
       plan, objects, services, isWhole || isViewChanged || areGatewaysChanged ? .all : changed)
+    if exchange(&self.outdated, with: outdated) != outdated
+      || (!outdated.isEmpty && changed.contains { $0.key.namespace == pods.namespace })
+    {
+      dirty.formUnion(underlays.keys)
+    }
     let oldAccess = access
     let wasWithdrawn = exchange(&withdrawnImports, with: plan.withdrawnImports)
     if isWhole || isViewChanged || !services.planned.isEmpty || wasWithdrawn != withdrawnImports {
@@ -408,6 +416,21 @@ public struct NodeNetworkPlanner: Sendable {
     ])
   }
 
+  /// Both ends of a VXLAN packet need addresses of the same family.
+  private static func json(
+    _ gateways: [Gateway], from underlay: IPAddress, leaders: K8s.NodeNetwork.Slice?
+  ) -> JSON {
+    .array(
+      gateways.compactMap { gateway -> JSON? in
+        gateway.underlays.first { $0.family == underlay.family }.map {
+          .object([
+            "address": .string("\(gateway.address)"), "underlay": .string("\($0)"),
+            "isNew": (leaders?.isNewGateway(at: $0) ?? gateway.isNew) ? true : nil,
+          ])
+        }
+      })
+  }
+
   private mutating func planNode(
     _ node: String, _ objects: ClusterObjects, _ view: ClustersetView, _ index: ServiceIndex
   ) {
@@ -429,6 +452,23 @@ public struct NodeNetworkPlanner: Sendable {
       if let slice = json(slice, on: node, underlay, members, leaders: isWriter ? nil : old) {
         slices.append(slice)
       }
+    }
+    for old in written {
+      guard let name = old.name, let kept = outdated[name] else { continue }
+      let index = slices.firstIndex { $0["name"]?.string == name }
+      let part = OutdatedPart(
+        written: old, namespaces: kept,
+        pods: (usesGatewayPath ? hosts.keys.sorted() : [node]).flatMap(pods.pods(on:))
+      ) { [pods] in pods.place(of: $0) != nil }
+      var merged = part.json(beside: index.map { slices[$0] })
+      if let index {
+        slices[index] = merged
+        continue
+      }
+      if let block = IPPrefix(old.json["block"]?.string ?? "") {
+        merged["gateways"] = Self.json(gateways(of: name, in: block), from: underlay, leaders: old)
+      }
+      slices.insert(merged, at: slices.count { $0["name"]?.string ?? "" < name })
     }
     let spec = JSON.object([
       "underlay": .string("\(underlay)"), "gateway": translating[node]?.json,
@@ -496,15 +536,6 @@ public struct NodeNetworkPlanner: Sendable {
       }
     }
     counts[node, default: [:]][slice.name] = count
-    // Both ends of a VXLAN packet need addresses of the same family.
-    let gateways = slice.gateways.compactMap { gateway -> JSON? in
-      gateway.underlays.first { $0.family == underlay.family }.map {
-        .object([
-          "address": .string("\(gateway.address)"), "underlay": .string("\($0)"),
-          "isNew": (leaders?.isNewGateway(at: $0) ?? gateway.isNew) ? true : nil,
-        ])
-      }
-    }
     let here =
       usesGatewayPath
       ? placement.endpoints(of: slice.name) : placement.endpoints(of: slice.name, on: node)
@@ -520,7 +551,8 @@ public struct NodeNetworkPlanner: Sendable {
       "network": .integer(Int64(slice.network)), "tunnelMTU": .integer(Int64(slice.tunnelMTU)),
       "nodeAddress": .string("\(address)"),
       "chunk": slice.chunks[node].map { .string("\($0)") },
-      "gateways": .array(gateways), "access": filter?.json,
+      "gateways": Self.json(slice.gateways, from: underlay, leaders: leaders),
+      "access": filter?.json,
       "imports": usesGatewayPath
         ? imports.json(
           of: slice.name,

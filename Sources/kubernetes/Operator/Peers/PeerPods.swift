@@ -58,6 +58,17 @@ public struct PeerPods: Sendable {
     pod.nodeName.flatMap { objects.get(K8s.Node.self, ObjectKey(name: $0)) }?.isDown == true
   }
 
+  /// Returns true if a Pod finds no node because of its volume. The scheduler of Kubernetes 1.30 does not name the volume as
+  /// the reason if the volume's node is cordoned or gone.
+  func waitsForVolume(_ pod: K8s.Pod) -> Bool {
+    if pod.waitsForVolume { return true }
+    // A network volume outlives the node for which it was made.
+    return pod.isUnschedulable && !pod.lacksResources
+      && provisionedClaims(of: pod).compactMap(\.selectedNode).contains {
+        objects.get(K8s.Node.self, ObjectKey(name: $0)).map(pod.fits) != true
+      }
+  }
+
   /// Returns the claims of a Pod that can be replaced by new ones.
   func provisionedClaims(of pod: K8s.Pod) -> [K8s.VolumeClaim] {
     pod.claimNames

@@ -28,6 +28,15 @@ public struct PodKeeper: Sendable {
     /// The caller sends them in this order, until one fails.
     public var requests: [APIRequest]
     var uid: String
+
+    /// True if the first requests delete a peer's claims. The caller has to know that its key and its state are also
+    /// elsewhere, or else use `withoutVolume`.
+    public var deletesVolume: Bool { kind != .silent && requests.count > 1 }
+
+    /// The repair that keeps the claims; `nil` if it would not help. A network volume can follow the Pod of a lost node.
+    public var withoutVolume: Repair? {
+      kind == .lost ? Repair(kind: kind, pod: pod, requests: requests.suffix(1), uid: uid) : nil
+    }
   }
 
   private struct Record: Sendable {
@@ -71,7 +80,7 @@ public struct PodKeeper: Sendable {
   ///
   /// - Parameters:
   ///   - answered: the UIDs of the probes that connected.
-  ///   - isLeader: only the leader deletes. It has the state, so no deleted volume had the last copy.
+  ///   - isLeader: only the leader deletes.
   ///   - heardSiblings: the number of the cluster's other peers that gossip hears.
   public mutating func repairs(
     _ pods: PeerPods, answered: Set<String>, isLeader: Bool, heardSiblings: Int, now: Now
@@ -109,6 +118,12 @@ public struct PodKeeper: Sendable {
     }
   }
 
+  /// Notes that a repair was left out because it would delete the only copy of something. It is proposed again.
+  public mutating func skipped(_ repair: Repair, now: Instant) {
+    records[repair.uid]?.nextRepair[repair.kind] = now + Self.strandedPatience
+    if repair.kind == .crowded { peerSpread = PodSpread() }
+  }
+
   private mutating func record(_ pods: PeerPods, answered: Set<String>, now: Instant) {
     let previous = exchange(&records, with: [:])
     let watched = pods.siblings + pods.gateways.filter(pods.isOnLostNode)
@@ -120,7 +135,7 @@ public struct PodKeeper: Sendable {
       } else {
         record.misses = min(record.misses + 1, Self.missLimit)
       }
-      record.strandedSince = pod.waitsForVolume ? record.strandedSince ?? now : nil
+      record.strandedSince = pods.waitsForVolume(pod) ? record.strandedSince ?? now : nil
       records[uid] = record
     }
     let running = Set(pods.siblings.filter(\.isReady).map(\.name))

@@ -4,7 +4,7 @@ internal import Slices
 
 /// Gives a service a ClusterIP in the peer's namespace, if its own namespace takes no part in this cluster.
 ///
-/// Clients of such a service call its endpoints, so it needs no objects. That fails without node agents, which route
+/// Clients of such a service call its endpoints, so it needs no Service. That fails without node agents, which route
 /// slice addresses, and with overlay `none` if the endpoints have other ports than the service.
 struct HomeImport {
   /// The label that names the service's own namespace.
@@ -17,26 +17,15 @@ struct HomeImport {
   private let key: ObjectKey
 
   /// Returns `nil` if the service needs no such address.
-  ///
-  /// - Parameter namespaces: the slice of each namespace that takes part.
-  init?(
-    _ name: ServiceName, in view: ClustersetView, namespaces: [String: String],
-    _ configuration: ServicePlanner.Configuration
-  ) {
-    let cluster = configuration.cluster
-    // The first slice that has the service answers for its name.
-    guard namespaces[name.namespace] == nil, !configuration.home.isEmpty,
-      let slice = view.slices(of: cluster).first(where: {
-        $0.isActive(cluster) && $0.service(name) != nil
-      }), slice.dns.ordinaryNames, let service = slice.service(name), service.type == .clusterSetIP
-    else { return nil }
+  init?(_ copy: NameCopy, usesGatewayPath: Bool) {
     let isNeeded =
-      slice.network?.overlay == SliceOverlay.none
-      ? service.exports.contains { $0.ports.contains { $0.port != $0.targetPort } }
-      : configuration.usesGatewayPath
-    guard isNeeded, namespaces.values.contains(slice.name) else { return nil }
-    (self.service, self.slice) = (service, slice)
-    key = ObjectKey(namespace: configuration.home, name: ImportPlanner.derivedName(name))
+      copy.slice.network?.overlay == SliceOverlay.none
+      ? copy.service.exports.contains { $0.ports.contains { $0.port != $0.targetPort } }
+      : usesGatewayPath
+    guard isNeeded, copy.slice.dns.ordinaryNames, copy.service.type == .clusterSetIP else {
+      return nil
+    }
+    (service, slice, key) = (copy.service, copy.slice, copy.key)
   }
 
   /// Returns the addresses to which the service's names resolve.

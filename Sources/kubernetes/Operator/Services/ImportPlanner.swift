@@ -166,7 +166,11 @@ public struct ImportPlanner: Sendable {
       DesiredObject(
         input.imports, key,
         labels: labels.merging(
-          service.labels.filter { LabelRules.isKey($0.key) && LabelRules.isValue($0.value) }
+          service.labels.filter {
+            // That label would make the object the `NameCopy` of another service.
+            LabelRules.isKey($0.key) && LabelRules.isValue($0.value)
+              && $0.key != HomeImport.namespaceLabel
+          }
         ) { mine, _ in mine },
         annotations: annotations,
         ["spec": input.schema.importSpec(Self.spec(service, ips, families))],
@@ -294,7 +298,7 @@ public struct ImportPlanner: Sendable {
     text.isEmpty ? nil : .string(text)
   }
 
-  private static func spec(
+  static func spec(
     _ service: ServiceImport, _ ips: [String], _ families: [IPAddress.Family]
   ) -> JSON {
     .object([

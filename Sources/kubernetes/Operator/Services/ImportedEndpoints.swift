@@ -14,6 +14,8 @@ struct ImportedEndpoints {
   private let reachability: Reachability
   private let objects: ClusterObjects
   private let index: ServiceIndex
+  /// The beginning of the objects' names, if it is not the service's name.
+  var baseName: String?
 
   /// Creates the planner. In `service`, this cluster's own export has to have the real addresses.
   init(
@@ -235,7 +237,7 @@ struct ImportedEndpoints {
 
   /// Returns an entry of an EndpointSlice. kube-proxy treats an absent `serving` as true, and would keep sending a
   /// client's datagrams to the endpoint until the entry is removed, some time after the Pod has ended.
-  private static func endpoint(_ endpoint: ServiceEndpoint) -> JSON {
+  static func endpoint(_ endpoint: ServiceEndpoint) -> JSON {
     .object([
       "addresses": [.string("\(endpoint.address)")],
       "conditions": endpoint.ready ? ["ready": true] : ["ready": false, "serving": false],
@@ -273,7 +275,7 @@ struct ImportedEndpoints {
       .union(all.isEmpty ? [Kind(family: .v4, ports: EndpointPorts())] : [])
     for kind in kinds.sorted(by: { $0.name < $1.name }) {
       let prefix =
-        Self.name(service.service.name, from: export.cluster)
+        Self.name(baseName ?? service.service.name, from: export.cluster)
         + "-\(kind.name)-\(isHidden ? "x" : "")"
       let endpoints = all.filter { kind == Kind(family: $0.address.family, ports: $0.ports) }
       out += EndpointParts(service: service.service, objects: objects, index: index)

@@ -15,13 +15,23 @@ extension InheritedServices {
     var addresses: [String: [ServiceName: [IPAddress]]] = [:]
     var aliases: [String: [ServiceAlias]] = [:]
     var ttls: [String: TimeSpan] = [:]
+    var hidden: [String: Set<String>] = [:]
     var cluster = ""
     var local: [ServiceName: [ServiceEndpoint]] = [:]
-    for object in objects.all(imports).map(K8s.ServiceImport.init) where object.isOurs {
-      let name = ServiceName(namespace: object.namespace, name: object.name)
+    let all = objects.all(imports).map(K8s.ServiceImport.init).filter(\.isOurs)
+    let namespaces = Set(all.filter { $0.service.namespace == $0.namespace }.map(\.namespace))
+    for object in all {
+      let name = object.service
+      // A copy can outlive the arrival of its namespace for a moment.
+      guard name.namespace == object.namespace || !namespaces.contains(name.namespace) else {
+        continue
+      }
       guard let slice = object.labels[ObjectNames.slice],
-        var service = Self.service(name, object, endpoints[name] ?? [:])
+        var service = Self.service(object, endpoints[name] ?? [:])
       else { continue }
+      if name.namespace != object.namespace, object.annotations[NameCopy.hiddenKey] != nil {
+        hidden[slice, default: []].insert(name.namespace)
+      }
       let hints = NameHints(object.annotations)
       local[name] = hints.apply(to: &service)
       if local[name] != nil { cluster = hints.cluster }
@@ -46,23 +56,17 @@ extension InheritedServices {
     self.init(
       slices: slices, addresses: addresses,
       demoted: ImportAnnotations.demoted(in: objects, imports))
-    (self.cluster, localEndpoints) = (cluster, local)
+    (self.cluster, localEndpoints, importedNamespaces) = (cluster, local, namespaces)
+    hiddenNamespaces = hidden
   }
 
   private static func service(
-    _ name: ServiceName, _ object: K8s.ServiceImport, _ endpoints: [String: Set<ServiceEndpoint>]
+    _ object: K8s.ServiceImport, _ endpoints: [String: Set<ServiceEndpoint>]
   ) -> ServiceImport? {
-    let ports = object.ports.compactMap { port -> ServicePort? in
-      guard let number = port.number else { return nil }
-      return ServicePort(
-        name: port.name, port: number,
-        transport: TransportProtocol(rawValue: port.transport) ?? .tcp)
-    }
-    let type: ServiceType = object.isHeadless ? .headless : .clusterSetIP
     let exports = Set(object.clusters).union(endpoints.keys).sorted().map { cluster in
-      ServiceExport(
-        cluster: cluster, service: name, type: type, ports: ports,
-        endpoints: (endpoints[cluster] ?? []).sorted { $0.address < $1.address })
+      var export = object.export(of: cluster)
+      export.endpoints = (endpoints[cluster] ?? []).sorted { $0.address < $1.address }
+      return export
     }
     return ServiceImport(merging: exports)
   }
@@ -71,10 +75,8 @@ extension InheritedServices {
   private static func endpoints(in objects: ClusterObjects) -> Endpoints {
     var out: Endpoints = [:]
     for object in objects.list(K8s.EndpointSlice.self) where object.isOurs {
-      guard let name = object.labels[MCS.serviceNameLabel],
-        let cluster = object.labels[MCS.sourceClusterLabel]
-      else { continue }
-      let service = ServiceName(namespace: object.namespace, name: name)
+      guard let cluster = object.labels[MCS.sourceClusterLabel] else { continue }
+      let service = ServiceIndex.service(of: object.object)
       for item in object.endpoints {
         guard let address = item.address else { continue }
         out[service, default: [:]][cluster, default: []].insert(

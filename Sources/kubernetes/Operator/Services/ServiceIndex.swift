@@ -101,9 +101,12 @@ public struct ServiceIndex: Sendable {
     }
   }
 
-  /// Returns the name of the import for which a Service or an EndpointSlice was made.
-  static func importName(of object: KubernetesObject) -> String? {
-    object.labels[MCS.serviceNameLabel] ?? object.labels[DerivedEndpoints.importLabel]
+  /// Returns the import for which a Service or an EndpointSlice was made, from its labels or else from its name.
+  static func service(of object: KubernetesObject) -> ServiceName {
+    let labels = object.labels
+    return ServiceName(
+      namespace: labels[HomeImport.namespaceLabel] ?? object.namespace,
+      name: labels[MCS.serviceNameLabel] ?? labels[DerivedEndpoints.importLabel] ?? object.name)
   }
 
   private func entry(of object: KubernetesObject, _ type: ResourceType) -> Entry? {
@@ -116,10 +119,7 @@ public struct ServiceIndex: Sendable {
       {
         return nil
       }
-      // An import has the service's name. The other objects name the service in a label.
-      let label = type == imports ? nil : Self.importName(of: object)
-      let namespace = type == imports ? nil : object.labels[HomeImport.namespaceLabel]
-      let service = ServiceName(namespace: namespace ?? named.namespace, name: label ?? named.name)
+      let service = type == imports ? K8s.ServiceImport(object).service : Self.service(of: object)
       return Entry(service: service, role: .made)
     }
     if type == .services { return Entry(service: named, role: .service) }

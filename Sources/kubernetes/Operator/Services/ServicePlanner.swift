@@ -204,7 +204,7 @@ public struct ServicePlanner: Sendable {
       objects, view, configuration.cluster, configuration.consent, home: configuration.home)
     let moved = Set(old.keys).union(namespaces.keys).filter { old[$0] != namespaces[$0] }
     guard !moved.isEmpty else { return }
-    // A slice has home imports while any namespace takes part in it.
+    // A slice has copies and home imports while any namespace takes part in it.
     for name in Set(old.values).symmetricDifference(namespaces.values) {
       dirty.formUnion(view.slices[name]?.services.map(\.service) ?? [])
     }
@@ -316,8 +316,13 @@ public struct ServicePlanner: Sendable {
     var desired: [ServiceName: [DesiredObject]] = [:]
     for object in imports.desired { desired[self.service(of: object), default: []].append(object) }
     for service in dirty {
-      guard let plan = homeImport(service, view)?.plan(objects, index, input) else { continue }
-      (desired[service], gatewayImports[service]) = plan
+      guard let copy = nameCopy(service, view) else { continue }
+      let home = homeImport(service, view)
+      if let plan = home?.plan(objects, index, input) {
+        (desired[service], gatewayImports[service]) = plan
+      }
+      desired[service, default: []] += copy.plan(
+        addresses: home?.addresses(in: objects) ?? [], objects, index, input)
     }
     statements = [:]
     for object in statuses {
@@ -414,9 +419,9 @@ public struct ServicePlanner: Sendable {
       let home = homeImport(service, view)
       let found = imported(service, view) ?? home?.service
       let source = found?.exports.first?.cluster
-      if let found {
-        entries[service]?.source = source
-        entries[service]?.isShared = found.exports.count > 1
+      if let known = found ?? nameCopy(service, view)?.service {
+        entries[service]?.source = known.exports.first?.cluster
+        entries[service]?.isShared = known.exports.count > 1
       }
       guard let found, let source, found.type == .clusterSetIP else {
         shares.release(service)
@@ -452,10 +457,12 @@ public struct ServicePlanner: Sendable {
     return out
   }
 
-  /// A `HomeImport` has such a Service too, but no ServiceImport.
+  /// A `HomeImport` has such a Service too, but no ServiceImport in the namespace.
   private func isDisplaced(_ service: ServiceName) -> Bool {
     let made = index.made(for: service)
-    return made.contains { $0.type == configuration.imports }
+    return made.contains {
+      $0.type == configuration.imports && $0.key.namespace == service.namespace
+    }
       && made.contains { $0.type == .services && $0.key.namespace != service.namespace }
   }
 
@@ -464,7 +471,7 @@ public struct ServicePlanner: Sendable {
     of service: ServiceName, _ objects: ClusterObjects, _ view: ClustersetView
   ) {
     let home = homeImport(service, view)
-    let slice = namespaces[service.namespace] ?? home?.slice.name
+    let slice = namespaces[service.namespace] ?? nameCopy(service, view)?.slice.name
     let new =
       imported(service, view).map {
         ImportPlanner.addresses(of: $0, in: objects, home: configuration.home)
@@ -482,7 +489,13 @@ public struct ServicePlanner: Sendable {
   }
 
   private func homeImport(_ service: ServiceName, _ view: ClustersetView) -> HomeImport? {
-    HomeImport(service, in: view, namespaces: namespaces, configuration)
+    nameCopy(service, view).flatMap {
+      HomeImport($0, usesGatewayPath: configuration.usesGatewayPath)
+    }
+  }
+
+  private func nameCopy(_ service: ServiceName, _ view: ClustersetView) -> NameCopy? {
+    NameCopy(service, in: view, namespaces: namespaces, configuration)
   }
 
   private func imported(_ service: ServiceName, _ view: ClustersetView) -> ServiceImport? {
@@ -498,9 +511,7 @@ public struct ServicePlanner: Sendable {
     if [configuration.imports, configuration.exports].contains(object.id.type) {
       return ServiceName(namespace: key.namespace, name: key.name)
     }
-    return ServiceName(
-      namespace: object.object.labels[HomeImport.namespaceLabel] ?? key.namespace,
-      name: ServiceIndex.importName(of: object.object) ?? key.name)
+    return ServiceIndex.service(of: object.object)
   }
 
   /// The reasons why services are not exported although they ask for it, ascending.

@@ -145,8 +145,7 @@ struct ServiceQuotas: Sendable {
 
   private static func use(of service: K8s.Service) -> Use? {
     let name = ServiceName(
-      namespace: service.namespace,
-      name: ServiceIndex.importName(of: service.object) ?? service.name)
+      namespace: service.namespace, name: ServiceIndex.service(of: service.object).name)
     if service.isPlaceholder { return Use(kind: .name, service: name) }
     return service.isOurs && service.name == ImportPlanner.derivedName(name)
       ? Use(kind: .address, service: name) : nil

@@ -29,6 +29,8 @@ public struct SliceSigning: Sendable {
     public var state: SignedSlices
     /// False while the peer's state may be an old copy.
     public var isConfirmed: Bool
+    /// The clusters that have agreed on that state. It is confirmed for a slice whose other members are all among them.
+    public var agreed: Set<String> = []
     /// The cluster's signing key; `nil` if its Secret cannot be used.
     public var key: PublicKey?
     public var ledger: SigningLedger
@@ -101,7 +103,12 @@ public struct SliceSigning: Sendable {
       !present.contains($0.key) && facts.ledger.owned[$0.key] != nil
     }
     failures = failures.filter { now.instant < $0.value.until + Self.retryDelay }
-    guard facts.isConfirmed else { return unconfirmed(facts) }
+    guard facts.isConfirmed || !facts.agreed.isEmpty else { return unconfirmed(facts) }
+    let waiting = facts.isConfirmed ? [] : unconfirmedSlices(facts)
+    if !waiting.isEmpty {
+      decision.outcomes = unconfirmed(facts).outcomes.filter { waiting.contains($0.key) }
+      decision.recheck(after: .seconds(1))
+    }
 
     // The API server deletes the objects of a CRD after it has marked the CRD (kubernetes/apiextensions-apiserver,
     // `CRDFinalizer.deleteInstances`). Their absence then says nothing of their slices.
@@ -111,12 +118,14 @@ public struct SliceSigning: Sendable {
       decision.ledger.owned[name] = min(seen, ownership(of: name, facts).lastSigned ?? .zero)
     }
     decision.ledger.isExact = true
-    for name in decision.ledger.owned.keys.sorted() where !present.contains(name) {
+    for name in decision.ledger.owned.keys.sorted()
+    where !present.contains(name) && !waiting.contains(name) {
       decideDeletion(of: name, facts, now: now, &decision)
     }
     let planner = SlicePlanner(facts.state.table)
     // Other clients' finalizers can hold an object, whose generation then has changed without its spec.
-    for object in facts.objects where !object.object.isTerminating {
+    for object in facts.objects where !object.object.isTerminating && !waiting.contains(object.name)
+    {
       var outcome = decide(object, planner, facts, now: now, &decision)
       let isOwner =
         !object.keepsSlice && !facts.definition.isEmpty
@@ -135,7 +144,8 @@ public struct SliceSigning: Sendable {
             note: obstacle.message))
       }
     }
-    decision.declarations = declarations(facts, decision)
+    let held = Set(waiting.map { SliceDeclaration.prefix(of: cluster) + $0 })
+    decision.declarations = declarations(facts, decision).filter { !held.contains($0.path) }
     awaited = awaited.filter { decision.followed.contains($0.key) }
     decision.critical = Set(decision.ledger.owned.keys).union(facts.ledger.owned.keys).filter {
       decision.ledger.owned[$0] != facts.ledger.owned[$0]
@@ -198,6 +208,22 @@ public struct SliceSigning: Sendable {
       .map { RegisterWrite(path: SliceDeclaration.prefix(of: cluster) + $0, value: wanted[$0]) }
   }
 
+  /// Returns the slices with a member that has not agreed, in the state or in the object, and those without other members.
+  private func unconfirmedSlices(_ facts: Facts) -> Set<String> {
+    let named = Dictionary(
+      facts.objects.map { ($0.name, (try? $0.manifest())?.members.map(\.cluster) ?? []) }
+    ) { $1 }
+    let doubt = Doubt(clusterSet: Doubt.Wait(agreed: facts.agreed))
+    return Set(named.keys).union(facts.ledger.owned.keys).filter { name in
+      let prefix = SlicePath.member(slice: name, cluster: "").text
+      let signed = facts.state.table.paths(withPrefix: prefix, in: .clusterset).map {
+        String($0.dropFirst(prefix.count))
+      }
+      let members = Set(signed + (named[name] ?? [])).subtracting([cluster])
+      return doubt.coversDefinition(among: members)
+    }
+  }
+
   private func unconfirmed(_ facts: Facts) -> Decision {
     var decision = Decision(ledger: facts.ledger)
     decision.recheck(after: .seconds(1))
@@ -205,7 +231,7 @@ public struct SliceSigning: Sendable {
       var outcome = SliceOutcome(object, applied: lastApplied(object))
       outcome.obstacle = SliceObstacle(
         .notConfirmed,
-        "The peer signs nothing until another cluster has confirmed its state. See `starling members`."
+        "The peer signs nothing until the slice's other members have confirmed its state. See `starling doctor`."
       )
       outcome.refusal = outcome.obstacle
       outcome.deletesSlice = deletes(object.name, facts.ledger, facts)

@@ -35,6 +35,8 @@ struct Examiner: Sendable {
   private static let listedContacts = 256
   /// The time without changes after which digests have to be equal.
   private static let settlingTime: Duration = .seconds(15)
+  /// The time in which a peer that starts hears the others.
+  private static let startMilliseconds: UInt64 = 5_000
 
   var cluster: String { engine.identity.cluster }
   var tunnels: [TunnelStatus] { platform?.gatewayStatuses.flatMap(\.tunnels) ?? [] }
@@ -178,8 +180,17 @@ struct Examiner: Sendable {
       )
     }
     if !out.silentNameServers.isEmpty { out.inputChains = await inputChains() }
-    let full = await quotas().compactMap(\.finding)
-    return out.findings + full
+    let (waiting, full) = await (waits(), quotas().compactMap(\.finding))
+    return out.findings + waiting + full
+  }
+
+  /// Returns what waits for a confirmation of the state. A peer that has just started has not heard anyone yet.
+  func waits() async -> [Finding] {
+    guard SystemClock.now.wallMilliseconds >= startedAt + Self.startMilliseconds else { return [] }
+    let found = try? await engine.read {
+      PeerDiagnosis.waits($0.doubt, heard: $0.heardClusters(now: SystemClock.instant))
+    }
+    return found ?? []
   }
 
   /// The addresses at which this host reaches its own name server.

@@ -110,7 +110,8 @@ extension PeerHost: PeerService {
         fix: "The other gateways carry its traffic. Start it again.")
     }
     out.warnings += figures.silentPeers.prefix(16)
-    out.warnings += (await joined.fleet?.examiner.redundancy() ?? []).map {
+    let waits = await joined.fleet?.examiner.waits() ?? []
+    out.warnings += (waits + (await joined.fleet?.examiner.redundancy() ?? [])).map {
       let finding = $0.attributed(to: joined.identity.cluster)
       return APIWarning(
         title: finding.code,
@@ -238,10 +239,15 @@ private struct StatusFigures: Sendable {
     conflicts = state.conflictCount
     waiting = state.waitingCount
     rejected = peer.rejectedCount
-    scopes = state.scopes.map {
-      APIScopeState(
-        scope: $0, changesets: state.comparedCount($0), digest: state.digest($0).description,
-        synced: peer.isSynced($0))
+    scopes = state.scopes.map { scope in
+      let isDoubted =
+        switch scope {
+        case .clusterset: peer.doubt.clusterSet != nil
+        case .slice(let name): peer.doubt.slices[name] != nil
+        }
+      return APIScopeState(
+        scope: scope, changesets: state.comparedCount(scope),
+        digest: state.digest(scope).description, synced: peer.isSynced(scope) && !isDoubted)
     }
     alarms = state.alarms.map(\.description)
     clockOffsets = peer.clusterClockOffsets

@@ -3,6 +3,7 @@ internal import Identity
 internal import Kubernetes
 internal import KubernetesIO
 public import Logging
+internal import Membership
 internal import POSIX
 internal import Peer
 internal import PeerIO
@@ -187,6 +188,18 @@ public struct IdentityVault: Sendable {
   }
 
   // MARK: Other peers of the cluster
+
+  /// Whether the Secret has an identity for a Pod that the ClusterSet still admits.
+  func canRestore(_ pod: String, _ engine: PeerEngine) async -> Bool {
+    guard let bytes = (try? await secret.read())?[Self.entry(pod)],
+      let bundle = try? IdentityBundle(json: bytes), bundle.cluster == engine.identity.cluster,
+      let key = (try? bundle.verified(SystemClock.now))?.last?.grant?.subject
+    else { return false }
+    let isAdmitted = try? await engine.read { peer in
+      peer.admitted.values.contains { $0.key == key && $0.id != peer.id }
+    }
+    return isAdmitted == true
+  }
 
   /// The CAs of all peers of this cluster. Peers that joined with release 0.2.0 have one each, and one of these is
   /// published.

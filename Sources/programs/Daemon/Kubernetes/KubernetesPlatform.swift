@@ -54,7 +54,7 @@ final class KubernetesPlatform: Platform {
     connection = ClusterConnection(transport, settings, logger: logger) { [passes] in passes.wake()
     }
     vault = IdentityVault(configuration, transport, namespace: namespace, logger: logger)
-    keeper = PodKeeperRunner(connection, engine: engine, logger: logger)
+    keeper = PodKeeperRunner(connection, engine: engine, vault: vault, logger: logger)
     addresses = AddressFollower(
       configuration: configuration, namespace: namespace, watch: connection.watch, keeper: keeper,
       engine: engine, logger: logger)
@@ -119,7 +119,10 @@ final class KubernetesPlatform: Platform {
   /// Passes on what gossip knows of a member, so that the Lease of a leader that has died or left need not expire first.
   private func updateLease(of node: NodeID) {
     Task { [lease = connection.lease] in
-      let isDead = try await engine.read { [.dead, .left].contains($0.membership.state(of: node)) }
+      let (isDead, isConnected) = try await engine.read {
+        ([MemberState.dead, .left].contains($0.membership.state(of: node)), $0.reachesOtherCluster)
+      }
+      await lease.setConnected(isConnected)
       if isDead { await lease.died(node.hex) } else { await lease.lives(node.hex) }
     }
   }
@@ -129,6 +132,10 @@ final class KubernetesPlatform: Platform {
     var detector = OutageDetector()
     while (try? await Task.sleep(for: OutageDetector.interval)) != nil {
       await publishOutage(&detector)
+      // The tasks of `updateLease` can finish in any order.
+      if let isConnected = try? await engine.read({ $0.reachesOtherCluster }) {
+        await connection.lease.setConnected(isConnected)
+      }
       if await executor.hosts.lookUp() { passes.wake() }
     }
   }

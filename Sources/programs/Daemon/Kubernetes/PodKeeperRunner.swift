@@ -9,6 +9,7 @@ internal import Operator
 internal import POSIX
 internal import Peer
 internal import PeerIO
+internal import Slices
 internal import Sockets
 internal import Synchronization
 
@@ -29,9 +30,11 @@ actor PodKeeperRunner {
   private let watch: ClusterWatch
   private let connection: ClusterConnection
   private let engine: PeerEngine
+  private let vault: IdentityVault?
   private let logger: Logger
 
-  init(_ connection: ClusterConnection, engine: PeerEngine, logger: Logger) {
+  init(_ connection: ClusterConnection, engine: PeerEngine, vault: IdentityVault?, logger: Logger) {
+    self.vault = vault
     self.connection = connection
     self.engine = engine
     self.logger = logger
@@ -69,8 +72,37 @@ actor PodKeeperRunner {
     let (isLeader, heard) = await (connection.lease.mayWrite, heardSiblings())
     let repairs = keeper.repairs(
       current, answered: answered, isLeader: isLeader, heardSiblings: heard, now: SystemClock.now)
-    for repair in repairs { await perform(repair) }
+    for repair in repairs {
+      guard repair.deletesVolume,
+        let risk = await onlyCopy(onVolumeOf: repair.pod, isHeard: heard > 0)
+      else {
+        await perform(repair)
+        continue
+      }
+      if exchange(&complaint, with: risk) != risk {
+        logger.warning(
+          "keeping a peer's volume", metadata: ["pod": "\(repair.pod)", "reason": "\(risk)"])
+      }
+      if let rest = repair.withoutVolume {
+        await perform(rest)
+      } else {
+        keeper.skipped(repair, now: SystemClock.instant)
+      }
+    }
     return probes.isEmpty
+  }
+
+  /// Returns why a sibling's volume may have the only copy of its key or of the state; `nil` if both are elsewhere too.
+  private func onlyCopy(onVolumeOf pod: String, isHeard: Bool) async -> String? {
+    guard await vault?.canRestore(pod, engine) == true else {
+      return "its key is not in the identity Secret"
+    }
+    let hasState = try? await engine.read { peer in
+      let doubt = peer.doubt
+      let isAgreed = doubt.slices.isEmpty && doubt.clusterSet?.agreed.isEmpty != true
+      return !peer.isBare && (isHeard || isAgreed)
+    }
+    return hasState == true ? nil : "its state may be newer than that of this peer"
   }
 
   private func heardSiblings() async -> Int {

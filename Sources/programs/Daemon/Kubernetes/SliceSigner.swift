@@ -158,13 +158,16 @@ actor SliceSigner {
   {
     let (key, ledger) = (content?.key.publicKey, content?.ledger ?? SigningLedger())
     let names = Set(objects.map(\.name)).union(ledger.owned.keys)
-    let facts = try await engine.read { peer in
-      SliceSigning.Facts(
+    let facts = try await engine.read { peer -> SliceSigning.Facts in
+      var facts = SliceSigning.Facts(
         objects: objects,
         state: SignedSlices(
           peer.state, slices: names, cluster: peer.configuration.cluster, key: key),
-        isConfirmed: peer.isConfirmed, key: key, ledger: ledger, definition: definition,
+        isConfirmed: !peer.isRemoved && peer.doubt.clusterSet == nil, key: key, ledger: ledger,
+        definition: definition,
         heard: peer.heardClusters(now: SystemClock.instant), isSynced: peer.isSynced(.clusterset))
+      facts.agreed = peer.isRemoved ? [] : peer.doubt.clusterSet?.agreed ?? []
+      return facts
     }
     return core.decide(facts, now: SystemClock.now)
   }

@@ -18,6 +18,8 @@ struct SpreadTracker: Sendable {
     var reports: [String: ReplicaReport] = [:]
     /// This cluster's present report; `nil` while the platform cannot tell.
     var own: ReplicaReport?
+    /// The entry as this process first saw it.
+    var first: Spread?
 
     var hasOlderMember: Bool { reports.values.contains { $0.state == .scaling && $0.pods == nil } }
   }
@@ -98,8 +100,13 @@ struct SpreadTracker: Sendable {
             presence: presence, isDrained: view.clusters[name]?.admission.isDrained == true)
         }
         let shares = SpreadShares(spread, members: rows)
-        let status = SpreadStatus(slice: slice.name, shares, hold: hold(shares, peer))
-        decide(&entry, status, view.clusters[cluster]?.admission, now: now)
+        let admission = view.clusters[cluster]?.admission
+        entry.first = entry.first ?? spread
+        let mayBeOld = peer.doubt.covers(slice.name) && entry.first == spread
+        let reason =
+          mayBeOld && !mayGrowInDoubt(shares, entry) ? SpreadShares.Hold.unconfirmed : hold(shares)
+        let status = SpreadStatus(slice: slice.name, shares, hold: reason)
+        decide(&entry, status, admission, mayShrink: !mayBeOld, now: now)
         statuses.append(status)
         entries[key] = entry
       }
@@ -113,8 +120,14 @@ struct SpreadTracker: Sendable {
     return workloads[slice.name]?[spread.deployment]
   }
 
-  private func hold(_ shares: SpreadShares, _ peer: PeerSnapshot) -> SpreadShares.Hold? {
-    guard peer.standing == .confirmed else { return .unconfirmed }
+  /// An old state may have a lower total, so the count does not shrink by it. It grows once a member has been absent for
+  /// `lostAfter`: no confirmation can be expected then.
+  private func mayGrowInDoubt(_ shares: SpreadShares, _ entry: Entry) -> Bool {
+    shares.members.contains { $0.presence == .lost || $0.presence == .silent }
+      && shares[cluster] >= entry.own?.replicas ?? 0
+  }
+
+  private func hold(_ shares: SpreadShares) -> SpreadShares.Hold? {
     let others = shares.members.filter { $0.cluster != cluster }
     let isAlone = !others.isEmpty && others.allSatisfy { $0.presence != .present }
     // The others are not lost at the same instant, and the first loss must not scale a cluster that is to hold.
@@ -125,7 +138,8 @@ struct SpreadTracker: Sendable {
   }
 
   private mutating func decide(
-    _ entry: inout Entry, _ status: SpreadStatus, _ admission: ClusterAdmission?, now: Now
+    _ entry: inout Entry, _ status: SpreadStatus, _ admission: ClusterAdmission?,
+    mayShrink: Bool, now: Now
   ) {
     guard let own = entry.own else { return entry.keeper.hold() }
     defer { nextDeadline = min(nextDeadline, entry.keeper.nextDeadline) }
@@ -144,6 +158,7 @@ struct SpreadTracker: Sendable {
       patience = Spread.waits.lowerBound.duration
       if admission.drainStep(at: now.wallMilliseconds) != nil { needed = .max }
     }
+    if !mayShrink { needed = .max }
     let count = entry.keeper.decide(
       share: shares[cluster], asked: shares.asked(of: cluster), needed: needed, patience: patience,
       now: now.instant)

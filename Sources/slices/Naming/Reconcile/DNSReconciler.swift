@@ -14,8 +14,8 @@ public struct DNSReconciler: Sendable {
     public var clients: ClientViews
     /// The addresses at which this server is reached.
     public var servers: [IPAddress]
-    /// Whether the view is complete. If `false`, the view may lack services that exist.
-    public var isComplete: Bool
+    /// The slices in which the view may lack services that exist.
+    public var doubt: Doubt
     /// Slices that have no names here.
     public var withheld: Set<String>
 
@@ -23,7 +23,7 @@ public struct DNSReconciler: Sendable {
       cluster: String, zones: [String] = [NamingTable.slicesZone],
       sources: [String: NameSources], changed: Set<ServiceName> = [],
       clients: ClientViews = ClientViews(), servers: [IPAddress] = [],
-      isComplete: Bool = true, withheld: Set<String> = []
+      doubt: Doubt = Doubt(), withheld: Set<String> = []
     ) {
       self.cluster = cluster
       self.zones = zones
@@ -31,7 +31,7 @@ public struct DNSReconciler: Sendable {
       self.changed = changed
       self.clients = clients
       self.servers = servers
-      self.isComplete = isComplete
+      self.doubt = doubt
       self.withheld = withheld
     }
   }
@@ -104,10 +104,13 @@ public struct DNSReconciler: Sendable {
     }
     made = next
     serial &+= 1
+    let complete = memberships.filter { !input.doubt.covers($0.slice) }.map {
+      ($0.slice, $0.member)
+    }
     return NamingTable(
       zones: input.zones, slices: slices.compactMap { next[$0.name]?.names },
       clients: input.clients, servers: input.servers, serial: serial,
-      isComplete: input.isComplete)
+      isComplete: input.doubt.isEmpty, completeSlices: Dictionary(uniqueKeysWithValues: complete))
   }
 }
 

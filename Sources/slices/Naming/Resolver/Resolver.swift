@@ -1,4 +1,5 @@
 public import Base
+internal import Slices
 
 /// Answers DNS queries from an immutable table: an authoritative server without its sockets.
 ///
@@ -136,11 +137,29 @@ public struct Resolver: Sendable {
         answer.records(of: node, in: table.common, ttl: table.negativeTTL, &reply, &out)
         return .noError
       }
-      guard table.isComplete else { return .serverFailure }
+      guard table.isComplete || isInCompleteSlice(query, until: suffix) else {
+        return .serverFailure
+      }
       answer.authority(&reply, &out)
       return .nameError
     }
     return resolveOutside(question, query, view: view, &reply, &out)
+  }
+
+  /// Whether a name within a zone ends in `NAMESPACE.svc` or `NAMESPACE.SLICE` of a slice that has all its names.
+  private func isInCompleteSlice(_ query: borrowing Span<UInt8>, until end: Int) -> Bool {
+    guard !table.completeSlices.isEmpty else { return false }
+    var (namespace, last, position) = ("", "", Query.nameStart)
+    while position < end {
+      var label: [UInt8] = []
+      let next = position + 1 + Int(query[position])
+      for index in position + 1..<next { label.append(DomainName.lower(query[index])) }
+      (namespace, last, position) = (last, String(decoding: label, as: UTF8.self), next)
+    }
+    guard !namespace.isEmpty else { return false }
+    return last == "svc"
+      ? table.completeSlices.values.contains { $0.includes(namespace: namespace) }
+      : table.completeSlices[last] != nil
   }
 
   @inline(__always)

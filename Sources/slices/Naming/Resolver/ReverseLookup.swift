@@ -1,4 +1,5 @@
 internal import Base
+internal import Slices
 
 extension Resolver {
   /// PTR for addresses of the client's slices. Not the hot path: it builds the name.
@@ -38,7 +39,9 @@ extension Resolver {
       guard let target = names.name(of: asked.network),
         let zone = table.zones.last(where: { $0.kind == .slice })
       else {
-        guard table.isComplete else { return .serverFailure }
+        guard table.isComplete || table.completeSlices[names.slice] != nil else {
+          return .serverFailure
+        }
         answer.authority(&reply, &out)
         // A range of less than a label has a zone for each address, and the top of a zone exists.
         return skipped == 0 ? .noError : .nameError

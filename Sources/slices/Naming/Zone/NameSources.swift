@@ -19,6 +19,8 @@ public struct NameSources: Sendable {
   public var routesSliceAddresses = true
   /// The namespaces whose services get `serviceAddresses`; `nil`: all.
   public var importedNamespaces: Set<String>?
+  /// The namespaces for which another slice answers, if `otherMemberships` is not known.
+  public var hiddenNamespaces: Set<String> = []
   /// This cluster's memberships in the other slices that clients of this slice see. Each of those slices alone answers
   /// for its namespaces.
   var otherMemberships: [MemberView] = []

@@ -1,5 +1,5 @@
 public import Base
-internal import Slices
+public import Slices
 
 /// Everything that the server answers from, immutable. Making one from slices' names is cheap: the
 /// names of a slice are made once and shared.
@@ -17,14 +17,17 @@ public final class NamingTable: Sendable {
   public let clientOption: UInt16
   /// The resolvers that can speak for other clients by that option.
   public let forwarders: [IPPrefix]
-  /// Whether the table has all names. If `false`, names may be missing, so the server does not deny any.
+  /// Whether the table has all names. If `false`, names may be missing, so the server denies only those of
+  /// `completeSlices`.
   public let isComplete: Bool
+  /// This cluster's membership in each slice that has all its names, keyed by slice.
+  public let completeSlices: [String: MemberView]
 
   /// Longest first, since a zone may lie within another; names are runs of `zoneBytes`.
   let zones: [Zone]
   /// In wire form with the root.
   let zoneBytes: [UInt8]
-  let slices: [SliceNames]
+  public let slices: [SliceNames]
   let clients: ClientIndex
   /// Names that every client sees.
   let common: NameTable
@@ -48,7 +51,8 @@ public final class NamingTable: Sendable {
     zones: [String] = [slicesZone], slices: [SliceNames] = [],
     clients: ClientViews = ClientViews(), servers: [IPAddress] = [], serial: UInt32 = 1,
     negativeTTL: UInt32 = 1, clientOption: UInt16 = defaultClientOption,
-    forwarders: [IPPrefix] = [], isComplete: Bool = true
+    forwarders: [IPPrefix] = [], isComplete: Bool = true,
+    completeSlices: [String: MemberView] = [:]
   ) {
     let slices = slices.sorted { $0.slice < $1.slice }
     self.slices = slices
@@ -58,6 +62,7 @@ public final class NamingTable: Sendable {
     self.clientOption = clientOption
     self.forwarders = forwarders
     self.isComplete = isComplete
+    self.completeSlices = completeSlices
     let names = zones.compactMap { DomainName($0) }.filter { $0 != .root }
     let clusterset = [DomainName(NameRules.clustersetZone)].compactMap { $0 }
     var bytes: [UInt8] = []

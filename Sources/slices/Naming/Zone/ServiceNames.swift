@@ -61,6 +61,7 @@ struct ServiceNames: Sendable {
     /// The namespace belongs to another slice in this cluster, and so do the names below it.
     private var isShadowed: Bool {
       let namespace = service.service.namespace
+      if sources.hiddenNamespaces.contains(namespace) { return true }
       return sources.otherMemberships.contains { $0.includes(namespace: namespace) }
         && view.member(sources.reachability.local)?.includes(namespace: namespace) != true
     }

@@ -33,6 +33,22 @@ public struct ClustersetView: Sendable {
     slices.values.filter { $0.member(cluster) != nil }.sorted { $0.name < $1.name }
   }
 
+  /// Sets or adds a cluster's export in this copy of the view. An update of the service takes that back.
+  public mutating func insert(_ export: ServiceExport, into name: String) {
+    guard var slice = slices.removeValue(forKey: name) else { return }
+    defer { slices[name] = slice }
+    let old = slice.service(export.service)
+    let ranks = Dictionary(slice.members.map { ($0.cluster, $0.rank) }) { first, _ in first }
+    let others = (old?.exports ?? []).filter { $0.cluster != export.cluster }
+    guard let service = ServiceImport(merging: others + [export], ranks: ranks) else { return }
+    let index = slice.place(of: export.service)
+    slice.services.replaceSubrange(index..<(old == nil ? index : index + 1), with: [service])
+    let free = export.aliases.filter { alias in !slice.aliases.contains { $0.name == alias } }
+    guard !free.isEmpty else { return }
+    slice.aliases += free.map { ServiceAlias(name: $0, service: export.service) }
+    slice.aliases.sort { $0.name < $1.name }
+  }
+
   /// Clusters whose endpoints are to get no new flows.
   public var drained: Set<String> {
     Set(clusters.values.filter(\.admission.isDrained).map(\.name))
