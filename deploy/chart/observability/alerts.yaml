@@ -52,7 +52,8 @@ groups:
         annotations:
           summary: "The tunnel to {{ $labels.cluster }} loses packets."
           description: "Compare `starling top` with the capacity of the link. See docs/doctor.md#tunnels"
-      # A peer renews a certificate rotation.overlap before it expires. Lower the 540 s if yours is below 10m.
+      # A peer renews a certificate rotation.overlap and rotation.grace before it expires. Lower the 540 s if their sum
+      # is below 10m. If all slices have the default grace, raise it to 6 days.
       - alert: StarlingCertificateExpiring
         expr: |
           min without (pod, container) (label_replace(
