@@ -47,12 +47,19 @@ extension Peer {
     _ changesets: [Changeset], from sender: NodeID, _ arrival: Arrival, now: Now
   ) -> [Changeset] {
     changesets.filter { changeset in
-      guard !changeset.floors.isEmpty, state.isPrematureFloor(changeset) else { return true }
+      guard !changeset.floors.isEmpty, state.isPrematureFloor(changeset, now: now) else {
+        return true
+      }
       guard arrival != .pushed else { return false }
-      if let place = waitingFloors.firstIndex(where: { $0.changeset.id == changeset.id }) {
+      let place = waitingFloors.firstIndex {
+        $0.changeset.under == changeset.under && $0.changeset.scope == changeset.scope
+      }
+      if let place, waitingFloors[place].changeset.id == changeset.id {
         waitingFloors[place].sender = sender
         return false
       }
+      // One place for each grant and scope, so that no author takes those of others.
+      if let place { waitingFloors.remove(at: place) }
       guard waitingFloors.count < WaitingFloor.limit else { return true }
       waitingFloors.append(
         WaitingFloor(

@@ -63,6 +63,39 @@ import Testing
     #expect(use.isFull && use.used <= 2 * use.limit && use.grant == world.adminGrant.id)
   }
 
+  /// Each write seems to replace a large value, but a floor of its author voids it.
+  @Test func aVoidChangesetEarnsNoRoom() throws {
+    var limits = StateLimits()
+    limits.quota.bytes = 64 << 10
+    var world = SmallWorld(limits: limits)
+    let (admin, grant) = (world.admin, world.adminGrant.id)
+    let value = Value.bytes([UInt8](repeating: 1, count: 8_000))
+    let large = admin.blindWrite("slice/s/large", value, under: grant, at: 10)
+    let floor = admin.floor(grant, below: 20, keep: [large.id], under: grant, at: 21)
+    for changeset in [large, floor] { #expect(world.test.take(changeset) == .accepted) }
+    for number in 0..<400 {
+      _ = world.test.take(admin.blindWrite("slice/s/n\(number)", nil, under: grant, at: 30))
+      let void = admin.write(
+        "slice/s/large", .integer(Int64(number)), in: world.test.state, under: grant, at: 11)
+      _ = world.test.take(void)
+    }
+    let use = try #require(world.test.state.quotasOfGrants(now: 0).first { $0.kind == .memory })
+    #expect(use.isFull && use.used <= use.limit * 2 + use.limit / 8)
+  }
+
+  @Test func onlyItsSubjectsFloorOnAGrantHasToWait() {
+    var world = SmallWorld()
+    let (grant, now) = (world.euGrant.id, world.test.now)
+    let live = world.eu.blindWrite("cluster/eu/live", 1, under: grant, at: 10)
+    #expect(world.test.take(live) == .accepted)
+    let own = world.eu.floor(grant, below: 20, under: grant, at: 21)
+    let foreign = world.admin.floor(grant, below: 20, under: grant, at: 21)
+    var forged = own
+    forged.endorsements = foreign.endorsements
+    let waits = [own, foreign, forged].map { world.test.state.isPrematureFloor($0, now: now) }
+    #expect(waits == [true, false, false])
+  }
+
   @Test func whoGrantsSharesItsMemory() {
     var limits = StateLimits()
     limits.quota.bytes = 64 << 10

@@ -91,7 +91,8 @@ struct ScopeTests {
         let compact = world.eu.make(under: world.euGrant.id, time: step.time, scope: Self.blue) {
           ($0.writes, $0.floors) = (step.writes, step.floors)
         }
-        #expect(!world.test.state.isPrematureFloor(compact))
+        let isPremature = world.test.state.isPrematureFloor(compact, now: world.test.now)
+        #expect(!isPremature)
         #expect(world.test.take(compact) == .accepted)
         #expect(world.test.state.shown(Self.blue) == before)
       }

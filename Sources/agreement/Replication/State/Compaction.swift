@@ -73,17 +73,39 @@ extension ReplicatedState {
 
   /// Whether a changeset is the floor of a compaction, and would change a register here. It changed none at its author,
   /// so this state lacks something that the author had.
-  public func isPrematureFloor(_ changeset: Changeset) -> Bool {
-    compacted(by: changeset).contains { !remains(of: $0).isDead }
+  ///
+  /// The search counts as work that the author has caused.
+  public mutating func isPrematureFloor(_ changeset: Changeset, now: Now) -> Bool {
+    guard let parent = compactor(of: changeset), !isTiring(parent, now),
+      let number = index.numbers[changeset.scope],
+      let branch = engine.grants[Int(parent)].branches[number],
+      signers(of: changeset, root: nil).contains(changeset.author)
+    else { return false }
+    var (looked, isPremature) = (0, false)
+    branch.alive.forEach { timed in
+      guard timed.time < changeset.floors[0].time else { return false }
+      looked += 1
+      isPremature = !remains(of: timed.slot).isDead
+      return !isPremature
+    }
+    noteRejudged(looked, parent, now)
+    return isPremature
   }
 
   /// Returns the changesets that the floor of a compaction voids; empty for any other changeset.
   func compacted(by changeset: Changeset) -> [Slot] {
+    compactor(of: changeset).map { voidedByOwnFloor(of: changeset, $0) } ?? []
+  }
+
+  /// Returns the grant of a cluster, if a changeset has the form of its subject's floor of a compaction.
+  private func compactor(of changeset: Changeset) -> GrantIndex? {
     guard changeset.floors.count == 1, changeset.writes.isEmpty, changeset.grant == nil,
-      changeset.floors[0].keep.isEmpty, changeset.floors[0].time <= changeset.time,
-      let parent = engine.nodes[changeset.under], engine.grants[Int(parent)].cluster != nil
-    else { return [] }
-    return voidedByOwnFloor(of: changeset, parent)
+      let floor = changeset.floors.first, floor.grant == changeset.under, floor.keep.isEmpty,
+      floor.time <= changeset.time, let parent = engine.nodes[changeset.under],
+      engine.grants[Int(parent)].cluster != nil,
+      engine.grants[Int(parent)].grant.subject == changeset.author
+    else { return nil }
+    return parent
   }
 
   /// Returns the changesets in effect that a changeset's floor on its own grant would void.

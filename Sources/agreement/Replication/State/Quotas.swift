@@ -214,7 +214,9 @@ extension ReplicatedState {
 
   /// The held bytes of the changesets of the same grant that a changeset would replace wholly, or void.
   private func freedBytes(by changeset: Changeset, _ parent: GrantIndex) -> Int {
-    guard let scope = index.numbers[changeset.scope] else { return 0 }
+    guard let scope = index.numbers[changeset.scope], !isVoid(changeset, parent, scope) else {
+      return 0
+    }
     var replaced: [Slot: Int32] = [:]
     for write in changeset.writes {
       guard let record = index.record(write.path, scope) else { continue }
@@ -231,6 +233,14 @@ extension ReplicatedState {
     }
     return Set(spent.keys).union(voidedByOwnFloor(of: changeset, parent)).reduce(0) {
       $0 + engine.held[Int($1)].box.bytes
+    }
+  }
+
+  private func isVoid(_ changeset: Changeset, _ parent: GrantIndex, _ scope: ScopeNumber) -> Bool {
+    let node = engine.grants[Int(parent)]
+    let isSpared = changeset.floors.contains { $0.grant == changeset.under }
+    return [node.above, isSpared ? nil : node.branches[scope]?.own].contains {
+      $0?.voiding(changeset.id, changeset.time, engine.rules) != nil
     }
   }
 }
