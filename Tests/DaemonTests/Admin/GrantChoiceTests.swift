@@ -124,6 +124,14 @@ import Testing
     #expect(text.contains("ends"))
   }
 
+  @Test func aSignersNameFindsNoOtherGrantOfItsKey() throws {
+    let key = PublicKey(words: (7, 7, 7, 7))
+    var named = APIGrant.of(.slice("blue"), id: 2, under: 1, subject: key)
+    named.message = "@signer/eu grant"
+    let grants = [APIGrant.of(.admit, id: 3, under: 1, subject: key), named]
+    #expect(try GrantLookup.find("signer/eu", in: grants).map(\.id) == [named.id])
+  }
+
   @Test func lookup() throws {
     let subject = PublicKey(words: (0xcccc_cccc_0000_0000, 0, 0, 1))
     let grants = [

@@ -88,7 +88,7 @@ extension AdminSession {
 
 extension APIGrant {
   /// The admin signs the message, whereas the cluster could publish another key at any time.
-  fileprivate func isSigner(of cluster: String) -> Bool {
+  func isSigner(of cluster: String) -> Bool {
     message.hasPrefix("@\(KeyNames.signer(of: cluster)) ")
   }
 

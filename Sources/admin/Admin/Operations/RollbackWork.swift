@@ -49,7 +49,11 @@ extension AdminSession {
   private func revocations(shownIn state: SigningState, _ client: PeerClient) async throws
     -> [Floor]
   {
-    var out = state.floors.filter { $0.counting && $0.floor == .max }.map {
+    // Any member can sign a floor on any grant. It revokes only if the grant has ended.
+    let standing = Set(state.grants.filter { $0.state != .void }.map(\.id))
+    var out = state.floors.filter {
+      $0.counting && $0.floor == .max && !standing.contains($0.grant)
+    }.map {
       Floor(grant: $0.grant, time: .max, keep: $0.keep)
     }
     for version in state.grants

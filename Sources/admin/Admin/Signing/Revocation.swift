@@ -133,9 +133,13 @@ public enum GrantLookup {
     // A cluster can have had several signing keys, and its name stands for all of them.
     let prefix = KeyNames.signer(of: "")
     if typed.hasPrefix(prefix) {
-      let keys = Set(
-        grants.signers(of: String(typed.dropFirst(prefix.count))).compactMap(\.subject))
-      if !keys.isEmpty { return grants.filter { $0.subject.map(keys.contains) == true } }
+      // Not all grants of these keys: whoever may grant can put the name on anyone's key.
+      let cluster = String(typed.dropFirst(prefix.count))
+      let keys = Set(grants.signers(of: cluster).compactMap(\.subject))
+      let found = grants.filter {
+        $0.isSigner(of: cluster) && $0.subject.map(keys.contains) == true
+      }
+      if !found.isEmpty { return found }
     }
     let text = KeyNames(grants).key(named: typed)?.hex ?? typed.lowercased()
     guard text.utf8.count >= 6, text.utf8.allSatisfy({ "0123456789abcdef".utf8.contains($0) })
