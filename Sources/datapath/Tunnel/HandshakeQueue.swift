@@ -66,7 +66,10 @@ extension TunnelControl {
     let isUrgent = !isQuiet(link, now) || link.initiating?.hasHadTurn == true
     switch role {
     case .client: calls.add(number, of: cluster, isUrgent: isUrgent, rng: &rng)
-    case .server: callers.add(number, of: cluster, isUrgent: isUrgent, rng: &rng)
+    case .server:
+      // A caller that begins again would take back the place that it has just left, for ever.
+      let hasPlace = callers.running.contains { $0.cluster == cluster }
+      callers.add(number, of: cluster, isUrgent: isUrgent && !hasPlace, rng: &rng)
     }
   }
 
