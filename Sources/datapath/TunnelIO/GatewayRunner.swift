@@ -4,10 +4,9 @@ package import Tunnel
 package protocol GatewayRunner: Sendable {
   /// Makes it serve this plan.
   ///
-  /// - Parameter isComplete: `false`: slices and tunnels that an earlier process of the peer planned may be missing in it,
-  ///   so they stay.
+  /// - Parameter doubting: which slices and tunnels of an earlier process of the peer stay, although the plan lacks them.
   /// - Returns: by slice, why it cannot be served, as far as is known.
-  func apply(_ plan: GatewayPlan, isComplete: Bool) -> [String: String]
+  func apply(_ plan: GatewayPlan, doubting: InheritedPlan.Doubt) -> [String: String]
   /// `nil` while nothing is known of it.
   var latestStatus: GatewayStatus? { get }
   /// Why all tunnels are missing, as a sentence.
@@ -21,7 +20,9 @@ package protocol GatewayRunner: Sendable {
 
 extension Gateway: GatewayRunner {
   /// Tunnels of an earlier process ended with it.
-  package func apply(_ plan: GatewayPlan, isComplete: Bool) -> [String: String] { apply(plan) }
+  package func apply(_ plan: GatewayPlan, doubting: InheritedPlan.Doubt) -> [String: String] {
+    apply(plan)
+  }
   package var latestStatus: GatewayStatus? { status() }
   package var problem: String? { nil }
   package var isLagging: Bool { false }

@@ -15,8 +15,8 @@ package final class PlannedGateway: GatewayRunner {
     /// The digests of the last plan files with the present slices and tunnels; they differ in the services to count.
     var written: [String] = []
     var plan = GatewayPlan()
-    /// What the file of an earlier process has and the first plan lacks.
-    var inherited: GatewayPlan?
+    /// `nil` before the first plan.
+    var inherited: InheritedPlan?
     var status: GatewayStatus?
     var failures: [String: String] = [:]
     var problem: String?
@@ -46,16 +46,11 @@ package final class PlannedGateway: GatewayRunner {
     state.withLock { $0.status?.plan.map($0.written.contains) == false }
   }
 
-  package func apply(_ plan: GatewayPlan, isComplete: Bool) -> [String: String] {
+  package func apply(_ plan: GatewayPlan, doubting: InheritedPlan.Doubt) -> [String: String] {
     var plan = plan
-    if isComplete {
-      state.withLock { $0.inherited = GatewayPlan() }
-    } else {
-      let inherited = state.withLock { $0.inherited } ?? self.inherited(lackingIn: plan)
-      state.withLock { $0.inherited = inherited }
-      plan.slices += inherited.slices
-      plan.peers += inherited.peers
-    }
+    var inherited = state.withLock { $0.inherited } ?? InheritedPlan(writtenPlan())
+    inherited.complete(&plan, doubting: doubting)
+    state.withLock { [inherited] in $0.inherited = inherited }
     let file = GatewayPlanFile(
       cluster: configuration.cluster, replica: configuration.replica,
       listen: configuration.listen, staticKey: configuration.staticKey,
@@ -80,16 +75,12 @@ package final class PlannedGateway: GatewayRunner {
     return state.withLock { $0.failures }
   }
 
-  private func inherited(lackingIn plan: GatewayPlan) -> GatewayPlan {
+  private func writtenPlan() -> GatewayPlan {
     guard let content = try? Files.read(path, limit: GatewayPlanFile.limit),
       let file = try? GatewayPlanFile(json: content.bytes),
       file.cluster == configuration.cluster, file.replica == configuration.replica
     else { return GatewayPlan() }
-    func name(_ peer: TunnelPeerConfig) -> [String] { [peer.slice, peer.cluster, peer.replica] }
-    let (slices, peers) = (Set(plan.slices.map(\.slice)), Set(plan.peers.map(name)))
-    return GatewayPlan(
-      slices: file.plan.slices.filter { !slices.contains($0.slice) },
-      peers: file.plan.peers.filter { !peers.contains(name($0)) })
+    return file.plan
   }
 
   /// Reads the status if there is a new one, and tells what changed.

@@ -77,7 +77,7 @@ final class HostExecutor: PassExecutor {
     let wanted = planner.withLock { $0.plan(plan) }
     keep(wanted.rules, plan.refusals.sorted { $0.key < $1.key }.flatMap(\.value))
     let tunnels = gateways.apply(
-      wanted.gateway, plan.view, wanted.needs, isComplete: plan.doubt.isEmpty)
+      wanted.gateway, plan.view, wanted.needs, doubt: plan.doubt)
     let hostFailure = await host.keep(wanted.needs)
     let isLoaded = await packetRules.load(wanted.rules)
     var outcome = HostPlanner.Outcome(loaded: packetRules.inForce)

@@ -258,10 +258,8 @@ final class StandaloneGateways: Sendable {
   // MARK: What they are to do
 
   /// Gives the gateways their plans.
-  ///
-  /// - Parameter isComplete: false if the plan may lack slices and tunnels that exist.
   func apply(
-    _ gateway: Slices.GatewayState, _ view: ClustersetView, _ needs: HostNeeds, isComplete: Bool
+    _ gateway: Slices.GatewayState, _ view: ClustersetView, _ needs: HostNeeds, doubt: Doubt
   ) -> HostPlanner.GatewayOutcome {
     var outcome = HostPlanner.GatewayOutcome()
     let members = members
@@ -273,8 +271,10 @@ final class StandaloneGateways: Sendable {
     let certificates = renewCertificates(gateway, view, replicas: members.map(\.replica))
     outcome.lacksCertificate = !certificates.missing.isEmpty
     outcome.nextRenewal = certificates.nextMilliseconds.map(WallTime.init)
-    outcome.refusals = members.map {
-      $0.runner.apply(plan(gateway, view, needs, of: $0.replica), isComplete: isComplete)
+    outcome.refusals = members.map { member in
+      member.runner.apply(plan(gateway, view, needs, of: member.replica)) {
+        doubt.mayLack(slice: $0, member: $1, in: view)
+      }
     }
     return outcome
   }
@@ -322,5 +322,14 @@ final class StandaloneGateways: Sendable {
         metadata: ["slice": "\(place.slice)", "error": "\(problem)"])
     }
     return certificates
+  }
+}
+
+extension Doubt {
+  /// Returns true if the state may lack a slice, or a member's gateways in it.
+  fileprivate func mayLack(slice: String, member: String?, in view: ClustersetView) -> Bool {
+    guard let member else { return clusterSet != nil && covers(slice) }
+    return covers(member, in: slice) && !revoked.contains(member)
+      && (clusterSet != nil || view.slices[slice]?.member(member) != nil)
   }
 }
