@@ -172,7 +172,8 @@ import Testing
       }
       return [set.byRoot(writes: members)]
     }
-    #expect(bare.peer.hasDefinitions && bare.peer.doubt.slices["blue"]?.awaited == ["c2"])
+    #expect(hasVolume ? !bare.peer.isBare : bare.peer.hasDefinitions)
+    #expect(bare.peer.doubt.slices["blue"]?.awaited == ["c2"])
     bare.saysTheSame(.clusterset)
     bare.saysTheSame(Self.blue)
     #expect(!bare.peer.doubt.isReadOnly("blue"))
