@@ -1,4 +1,4 @@
-"""A cluster that is cut off keeps deciding, also when a second fault comes. Its API server and its peer's rights are real."""
+"""A cluster that is cut off keeps deciding, also after a second fault. The API servers and rights are real."""
 
 import json
 import shutil
@@ -36,7 +36,8 @@ def offer(cluster, name, address, headless=False):
 
 
 def resolves(cluster, name, *addresses):
-    eventually(lambda: cluster.resolve(f"{name}.{ZONE}") == ("NOERROR", list(addresses)), 30, f"{name} is {addresses}", 0.2)
+    answer = ("NOERROR", list(addresses))
+    eventually(lambda: cluster.resolve(f"{name}.{ZONE}") == answer, 30, f"{name} is {addresses}", 0.2)
 
 
 @pytest.mark.full
@@ -117,7 +118,8 @@ def test_the_objects_answer_for_a_namespace_that_the_cluster_lacks(two):
 
         two.cut(a)
         a.kill()
-        a.kube.call("PATCH", a.kube.path("Secret", HOME, "starling-state"), {"data": None}, "application/merge-patch+json")
+        copy = a.kube.path("Secret", HOME, "starling-state")
+        a.kube.call("PATCH", copy, {"data": None}, "application/merge-patch+json")
         shutil.rmtree(a.directory / "data")
         a.start()
         resolves(a, "db.data", address)
