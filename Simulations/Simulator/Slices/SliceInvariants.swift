@@ -66,7 +66,7 @@ public final class SliceInvariants: Observer {
   public func handled(
     _ input: Peer.Input, _ effects: [Peer.Effect], at index: Int, _ simulation: Simulation
   ) {
-    deliveries[index]?.note(input, now: simulation.now)
+    deliveries[index]?.note(input, simulation)
     agents[index].passes?.peerHandled(effects)
   }
 
