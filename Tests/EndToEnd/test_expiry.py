@@ -113,6 +113,9 @@ class Signer:
         self.hosts.cli("key", "new", "--out", self.keys[-1], "--no-passphrase")
         public = json.loads(self.hosts.cli("key", "show", self.keys[-1], "-o", "json"))["key"]
         write = member_key.write("cluster/k/signer", {"key": public}, len(self.keys))
+        if earlier := len(self.keys) - 1:
+            context = member_key.block(1, self.peer.public) + member_key.block(2, member_key.varint(earlier))
+            write += member_key.block(4, context)
         result, = self.a.api("/v1/changesets", member_key.block(1, self.peer.changeset([write])))["results"]
         assert result["outcome"] == "accepted", result
 
