@@ -100,6 +100,31 @@ import Testing
     holds(network.gateways[0].inject(SimulatedNetwork.packet(from: 0, to: 1, number: 3)))
   }
 
+  /// Another thread can receive the far side's first probe while the session is open and still has no keys.
+  @Test func aPacketBeforeTheFirstKeysIsNoFaultOfItsTunnel() {
+    var table = ReceiveTable()
+    table.openLink(0, cluster: "c1")
+    let id = SessionID(slot: 3, random: 5)
+    table.open(
+      SessionOpening(
+        id: id, remoteIndex: 9, link: 0, slice: "blue", receiveLanes: 1, sendLanes: 1,
+        target: .address(SimulatedNetwork.endpoint(1)), localBlocks: [], remoteBlocks: []),
+      device: 0)
+    var packet = [UInt8](repeating: 0, count: 100)
+    let header = PacketHeader(kind: .data, flags: 0, epoch: 1, receiver: id.index, counter: 0)
+    packet.withUnsafeMutableBytes { header.write(to: $0) }
+    func reason() -> TunnelDrop? {
+      if case .drop(let reason) = packet.withUnsafeBytes({ table.admit($0) }) {
+        reason
+      } else {
+        nil
+      }
+    }
+    #expect(reason() == .unknownSession)
+    _ = table.install(id, epoch: 0)
+    #expect(reason() == .unknownEpoch)
+  }
+
   @Test func wornKeysAskOnceAndThenStop() throws {
     var table = TransmitTable()
     table.openLink(0)

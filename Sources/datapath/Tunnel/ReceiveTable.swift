@@ -88,7 +88,7 @@ public struct ReceiveTable: Sendable {
     let epochIndex = slot * CipherSlot.epochs + Int(header.epoch & 3)
     guard epochs[epochIndex].live,
       UInt16(truncatingIfNeeded: epochs[epochIndex].epoch) == header.epoch
-    else { return drop(.unknownEpoch, slot) }
+    else { return hasKeys(slot) ? drop(.unknownEpoch, slot) : stray(.unknownSession) }
     let cipher = epochIndex * CipherSlot.lanes + lane
     guard header.sequence <= TunnelLimits.counter, windows[cipher].accepts(header.sequence) else {
       return drop(.replayed, slot)
@@ -270,6 +270,11 @@ public struct ReceiveTable: Sendable {
   /// Packets that `accept` let through went no further.
   public mutating func dropDelivered(_ reason: TunnelDrop, link: Int, packets: Int = 1) {
     links[link].drop(reason, packets)
+  }
+
+  /// A session gets its first keys just after it is opened. A packet in between is as early as one before both.
+  private func hasKeys(_ slot: Int) -> Bool {
+    (0..<CipherSlot.epochs).contains { epochs[slot * CipherSlot.epochs + $0].live }
   }
 
   private mutating func stray(_ reason: TunnelDrop) -> Admission {
