@@ -66,8 +66,8 @@ def test_a_peer_that_restarts_during_a_cut_follows_its_own_pods(two):
     def waits():
         status = a.api("/v1/status")
         return [one["detail"] for one in status["warnings"] if one["title"] == "StateUnconfirmed"]
-    detail, = eventually(waits, 30, "status says what waits", 0.5)
-    assert f"slice/{SLICE}: it waits for b" in detail
+    details = eventually(waits, 30, "status says what waits", 0.5)
+    assert any(detail.startswith(f"slice/{SLICE}: it waits for b") for detail in details)
     assert not any(scope["synced"] for scope in a.api("/v1/status")["scopes"])
     findings = json.loads(a.cli("doctor", "-o", "json", check=False).stdout)["findings"]
     assert any(one["code"] == "StateUnconfirmed" and "waits for b" in one["message"] for one in findings)

@@ -41,7 +41,7 @@ struct Cure {
     case .storageFailing: "Free space on the volume of dataDir. The peer then continues by itself."
     case .storageLow: "Free space on the volume of dataDir."
     case .stateUnconfirmed:
-      "Let this peer reach these clusters. Remove one that is gone for good: `starling delete cluster NAME`."
+      "Let this peer reach these clusters. Remove one that is gone for good, also from its slices: `starling delete cluster NAME --force`."
     case .nameServerSilent: "Allow UDP to \(port)."
     case .trustAlarm: "Revoke the key that this command names."
     case .editConflict: "Apply the manifest that you want. This command shows both values."

@@ -41,11 +41,11 @@ public struct PeerDiagnosis: Sendable {
       out.append(
         Finding(
           .stateUnconfirmed, "slice/\(slice)",
-          "it waits for \(names) since the peer's start: their services stay as they were, unknown "
+          "it waits for \(names) since the peer's start: no export of these clusters is removed, unknown "
             + "names get SERVFAIL, and spreads do not shrink"
             + (wait.isReadOnly ? "; this cluster's exports are not published" : ""), slice: slice))
     }
-    if out.isEmpty, let names = doubt.clusterSet.flatMap(clusters) {
+    if let names = doubt.clusterSet.flatMap(clusters) {
       out.append(
         Finding(
           .stateUnconfirmed, "scope/clusterset",

@@ -133,7 +133,7 @@ public enum GrantLookup {
     // A cluster can have had several signing keys, and its name stands for all of them.
     let prefix = KeyNames.signer(of: "")
     if typed.hasPrefix(prefix) {
-      // Not all grants of these keys: an admin who may grant can put the name on any key.
+      // Not all grants of these keys: an admin with `grant` can put the name on any key.
       let cluster = String(typed.dropFirst(prefix.count))
       let keys = Set(grants.signers(of: cluster).compactMap(\.subject))
       let found = grants.filter {

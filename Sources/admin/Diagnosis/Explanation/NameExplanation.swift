@@ -29,8 +29,10 @@ extension Explanation {
     if known == nil, !local.isConfirmed {
       add(
         .failed, "this peer's state is confirmed",
-        "no synced peer has answered since the start, so unknown names get SERVFAIL",
-        fix: "Let this peer reach the others, or remove clusters that are gone: starling members.")
+        "no synced peer has answered for some slices since the start, so unknown names in them get SERVFAIL",
+        fix:
+          "Let this peer reach the clusters that it waits for, or remove those that are gone: starling status."
+      )
     }
     let ordinary =
       known == nil ? OrdinaryName(name, domain: local.services?.domain) : known?.ordinary
