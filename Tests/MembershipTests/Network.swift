@@ -10,6 +10,7 @@ final class Network {
     case arrival(to: Int, from: Int, [Membership.Message], incarnationOfProcess: Int)
     case resume(Int)
     case streamResult(at: Int, of: Int, Bool)
+    case nextTurn
   }
 
   private struct Scheduled {
@@ -45,6 +46,8 @@ final class Network {
   var loss: (Int, Int) -> Double = { _, _ in 0 }
   /// The longest wait of a process for a processor, before each timer and each datagram.
   var starvation: Duration = .zero
+  /// What all nodes share, if it is scarce. Unlike `starvation`, its waits grow with the nodes' own work.
+  var processor: SharedProcessor?
   /// Members of different groups do not reach one another.
   var group: [Int]
   /// Wall clock errors of the nodes, milliseconds.
@@ -173,18 +176,27 @@ final class Network {
       case .tick(let i):
         guard wakeups[i] == next.time else { continue }
         wakeups[i] = .max
-        if isUp[i] { input(i, .tick) }
+        if isUp[i] { hand(.tick, to: i) }
       case .arrival(let to, let from, let messages, let life):
         guard isUp[to], lives[to] == life else { continue }
-        input(to, .messages(from: id(from), messages))
+        hand(.messages(from: id(from), messages), to: to)
       case .resume(let i):
         isUp[i] = true
         input(i, .tick)
       case .streamResult(let at, let of, let reachable):
         if isUp[at] { input(at, .streamProbeResult(id(of), reachable: reachable)) }
+      case .nextTurn:
+        let length = processor?.runTurn { if isUp[$0] { input($0, $1) } }
+        if let length { push(time + length.nanoseconds, .nextTurn) }
       }
     }
     time = end
+  }
+
+  private func hand(_ input: Membership.Input, to i: Int) {
+    guard let processor else { return self.input(i, input) }
+    if processor.isIdle { push(time, .nextTurn) }
+    processor.add(input, for: i)
   }
 
   /// Runs until a condition holds, checked every 50 ms; the time it took, or `nil`.
@@ -201,6 +213,7 @@ final class Network {
 
   private func perform(_ effects: [Membership.Effect], of i: Int) {
     for effect in effects {
+      processor?.charge(effect)
       switch effect {
       case .send(let to, let messages):
         let size = messages.reduce(0) { $0 + Self.size($1) }

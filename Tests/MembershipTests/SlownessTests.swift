@@ -22,6 +22,40 @@ import Testing
     #expect(took <= .seconds(6) && network.falseEvictions().isEmpty)
   }
 
+  /// Half a minute of heavy loss begins it. Quiet members need a speed of about 600.
+  @Test func aStormOfAccusationsEndsWithItsCause() {
+    let speed = 2_000
+    let network = ScenarioTests.settled(100, seed: 1)
+    let processor = SharedProcessor(speed: speed)
+    network.processor = processor
+    network.loss = { _, _ in 0.6 }
+    network.run(for: .seconds(30))
+    #expect(network.accusations > 1_000)
+    network.loss = { _, _ in 0 }
+    network.run(for: .seconds(75))
+    let (accusations, work) = (network.accusations, processor.work)
+    network.run(for: .seconds(20))
+    #expect(network.accusations == accusations)
+    #expect(processor.work - work < 20 * speed / 2)
+  }
+
+  @Test func anAccusationThatWaitedThroughAPauseDelaysNoVerdict() throws {
+    let network = ScenarioTests.settled(9, seed: 1)
+    network.crash(1)
+    let accused = network.id(1)
+    try #require(
+      network.run(atMost: .seconds(10)) { network.nodes[0].state(of: accused) == .suspect } != nil)
+    network.crash(0)
+    network.run(for: .seconds(600))
+    let slot = try #require(network.nodes[2].table.slot(of: accused))
+    let waiting = network.nodes[2].accusations(against: slot).map(Membership.Evidence.accusation)
+    network.input(0, .messages(from: network.id(2), [.evidence(waiting)]))
+    network.input(0, .tick)
+    let own = try #require(network.nodes[0].table.slot(of: accused))
+    let open = try #require(network.nodes[0].cases.first { $0.slot == own })
+    #expect(open.accusations.count > 1 && open.due <= network.now(0).instant + .seconds(10))
+  }
+
   @Test func aStarvedMemberMakesEachKindOfCallSeldom() {
     var slowness = Slowness()
     func admitted(_ calls: [Membership.Call], at seconds: Int) -> [Bool] {

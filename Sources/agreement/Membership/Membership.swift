@@ -107,8 +107,12 @@ public struct Membership: Sendable {
 
   public mutating func handle(_ input: Input, now: Now, effects: inout [Effect]) {
     let late = now.instant - nextDeadline
-    if late > Self.pauseThreshold { resume(after: late) }
-    slowness.timerWasLate(by: min(late, Self.pauseThreshold / 2), now.instant)
+    // A timer that is due waits for its tick, behind the input that has piled up. That input may hold the answers
+    // that the timer would miss, and the tick's delay is the only measure of the pile.
+    var runsTimers = late <= .zero
+    if case .tick = input { runsTimers = true }
+    if late > Self.pauseThreshold { probes.removeAll() }
+    if runsTimers { noteDelay(late, now.instant) }
     switch input {
     case .tick: break
     case .messages(let sender, let messages):
@@ -131,7 +135,15 @@ public struct Membership: Sendable {
     case .answeredThroughRelay(let member, let sequence):
       receive(sealedAnswer: sequence, from: member, now: now.instant, &effects)
     }
-    runDue(now, &effects)
+    if runsTimers { runDue(now, &effects) }
+  }
+
+  private mutating func noteDelay(_ late: Duration, _ now: Instant) {
+    let delay = slowness.delay(now)
+    // Lateness that has become usual is no pause, or no suspicion would ever end.
+    if late > Self.pauseThreshold { resume(after: max(.zero, late - delay / 2), now) }
+    // One pause says little about the next turn. Each further one can double the estimate.
+    slowness.timerWasLate(by: min(late, max(Self.pauseThreshold / 2, delay)), now)
   }
 
   /// A tick later than this means that this process stood still.
@@ -139,11 +151,10 @@ public struct Membership: Sendable {
 
   /// The process was frozen: what did not answer meanwhile may have, so nothing is concluded from
   /// the time that we missed, and what was about to be concluded waits for as long as it was.
-  private mutating func resume(after pause: Duration) {
-    probes.removeAll()
+  private mutating func resume(after pause: Duration, _ now: Instant) {
     for i in cases.indices where cases[i].due < .distantFuture {
-      cases[i].opened = cases[i].opened + pause
-      cases[i].due = cases[i].due + pause
+      cases[i].opened = min(cases[i].opened + pause, now)
+      schedule(i, now: now)
     }
     localHealth = min(localHealth + 1, configuration.localHealthMaximum)
     probesDue = .distantFuture

@@ -107,7 +107,7 @@ extension Membership {
     (1..<max(n + 1, 1)).reduce(0) { $0 + 1 / Double($1) }
   }
 
-  private mutating func schedule(_ index: Int, now: Instant) {
+  mutating func schedule(_ index: Int, now: Instant) {
     let end = cases[index].opened + patience(index)
     let length = end - cases[index].opened
     // After a quarter and three quarters others are asked.
