@@ -46,6 +46,8 @@ private final class World: Observer {
   /// The exports that peer 2 has to show, and not to show, after each of its inputs.
   var (staying, gone): (Set<String>, Set<String>) = ([], [])
   private(set) var faults: Set<String> = []
+  /// The most memory that c1 has taken at peer 2.
+  private(set) var peak = 0
 
   /// - Parameter stored: makes further changesets that all stores have, from the first peer and its grant.
   init(
@@ -73,6 +75,7 @@ private final class World: Observer {
   func handled(_ input: Peer.Input, _ effects: [Peer.Effect], at index: Int, _: Simulation) {
     guard index == 2, effects.contains(where: { if case .store = $0 { true } else { false } })
     else { return }
+    peak = max(peak, state(2).memory?.used ?? 0)
     let shown = state(2).exported
     faults.formUnion(staying.subtracting(shown).union(gone.intersection(shown)))
   }
@@ -85,6 +88,16 @@ private final class World: Observer {
   func send(_ input: Peer.Input, at index: Int = 0) {
     simulation.handle(input, at: index)
     simulation.run(for: .milliseconds(100))
+  }
+
+  /// Gives c2 the record of a release without abilities.
+  func rollBackPeer2() {
+    let path = "cluster/c2/info"
+    let old = state(2).value(path, scope: .clusterset)
+    let record: Value = [
+      "ca": old?["ca"] ?? .null, "peers": old?["peers"] ?? .null, "version": "0.2.0",
+    ]
+    send(.publish([LocalRegister(scope: .clusterset, path: path, value: record)]), at: 2)
   }
 
   /// Makes exports that stay, one changeset for each.
@@ -200,7 +213,8 @@ private final class World: Observer {
   }
 
   /// The store is several times above a share that has shrunk since.
-  @Test(arguments: [0, 1]) func aFullStoreRecovers(leader: Int) {
+  @Test(arguments: [0, 1], [false, true])
+  func aFullStoreRecovers(leader: Int, besideEarlierRelease: Bool) {
     let world = World(share: 256 << 10) { set, signer, grant in
       (names("stable", 40) + names("preview", 600)).map { name in
         let value: Value? = name.hasPrefix("stable") ? 1 : nil
@@ -208,6 +222,7 @@ private final class World: Observer {
         return set.signed(by: signer, under: grant, scope: blue, writes: [write])
       }
     }
+    if besideEarlierRelease { world.rollBackPeer2() }
     world.staying = Set(names("stable", 40).dropFirst())
     world.send(
       .publish([
@@ -236,6 +251,71 @@ private final class World: Observer {
     #expect(world.state(2).exported.isDisjoint(with: deleted))
     world.wait(minutes: 4)
     world.expectOnly(Set(all).subtracting(deleted))
+  }
+
+  /// Such a release refuses all that is more than an eighth above a quota.
+  @Test(arguments: [false, true])
+  func aFullShareRecoversWithinTheRoomOf(earlierRelease: Bool) throws {
+    let live = names("live", 200)
+    func world(share: Int) -> World {
+      World(share: share) { set, signer, grant in
+        (live + names("preview", 600)).map { name in
+          let value: Value? = name.hasPrefix("live") ? 1 : nil
+          let write = Write(path: path(name), value: value, counter: 1, context: VersionVector())
+          return set.signed(by: signer, under: grant, scope: blue, writes: [write])
+        }
+      }
+    }
+    let share = try #require(world(share: 80 << 20).state(2).memory).used
+    let full = world(share: share)
+    if earlierRelease { full.rollBackPeer2() }
+    full.staying = Set(live.prefix(10))
+    for name in live.dropFirst(10) {
+      let deletion = LocalRegister(scope: blue, path: path(name), value: nil)
+      full.simulation.handle(.publish([deletion]), at: 1)
+      full.simulation.run(for: .milliseconds(1))
+    }
+    full.wait(minutes: 6)
+    full.expectOnly(full.staying)
+    #expect((full.peak <= share + share / 8) == earlierRelease)
+  }
+
+  /// All live writes have to be signed again, which makes them larger, before a floor frees anything.
+  @Test func aShareRecoversBesideAnEarlierReleaseIfOnlyTheNewestExportsGo() {
+    let world = World(share: 256 << 10)
+    world.rollBackPeer2()
+    let all = names("live", 240)
+    for start in stride(from: 0, to: all.count, by: 8) {
+      world.send(exports(Array(all[start..<start + 8])))
+    }
+    let deleted = all.dropFirst(100).filter { !$0.hasSuffix("0") }
+    for name in deleted.reversed() { world.send(exports([name], port: nil)) }
+    world.wait(minutes: 8)
+    world.expectOnly(Set(all).subtracting(deleted))
+    #expect(world.state(0).memory?.isFull == false)
+  }
+
+  @Test func roundsWaitForAnAbsentEarlierReleaseUntilMemoryIsShort() throws {
+    let world = World(share: 1 << 20)
+    world.rollBackPeer2()
+    world.settle(40)
+    world.simulation.partition { $0 == 2 ? 1 : 0 }
+    world.wait(minutes: 2)
+    func isSignedAgain() -> Bool {
+      world.state(0).register(path("stable-0"), scope: blue)?.effective.counter != 1
+    }
+    world.churn("early", 60)
+    world.wait(minutes: 3)
+    #expect(!isSignedAgain())
+    for round in 0..<20 where !isSignedAgain() {
+      world.churn("late\(round)", 60)
+      world.wait(minutes: 1)
+      #expect(world.state(0).memory?.isFull == false)
+    }
+    #expect(isSignedAgain())
+    world.simulation.heal()
+    world.wait(minutes: 4)
+    world.expectOnly(world.staying)
   }
 
   @Test func aClockThatIsSetBackAfterACompactionStillPublishes() {

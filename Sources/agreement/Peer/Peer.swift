@@ -36,6 +36,7 @@ public struct Peer: Sendable {
   var wanted: [RegisterName: Value?] = [:]
   /// Whether a quota has refused one of them since the last compaction.
   var lacksRoom = false
+  var pace = CompactionPace()
   var waitingFloors: [WaitingFloor] = []
   /// This peer's part of its cluster's record.
   var record: ClusterInfo?
@@ -176,6 +177,7 @@ public struct Peer: Sendable {
   }
 
   private mutating func start(now: Now, effects: inout [Effect]) {
+    pace.note(memory: ownGrant.map { state.memory(of: $0).used }, now: now.instant)
     let groundwork = groundwork ?? Groundwork(state, crypto: crypto)
     self.groundwork = nil
     for (scope, index) in groundwork.indexes {

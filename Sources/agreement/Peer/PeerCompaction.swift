@@ -25,12 +25,17 @@ extension Peer {
     for scope in heldScopes where mayWrite(scope) && knowsOwnWrites(scope) {
       // This peer's own floor waits if its volume is an older copy.
       guard !waitingFloors.contains(where: { $0.changeset.under == grant }) else { continue }
-      for step in state.compaction(under: grant, scope: scope, now: reading(now: now)) {
+      let steps = state.compaction(under: grant, scope: scope, now: reading(now: now))
+      guard !steps.isEmpty, !waitsForEarlierRelease(in: scope, under: grant, now: now) else {
+        continue
+      }
+      for step in steps {
         var draft = self.draft(scope, under: grant, now: now)
         (draft.time, draft.writes, draft.floors) = (step.time, step.writes, step.floors)
         if publish(draft, now: now, effects: &effects) == .accepted { hasCompacted = true }
       }
     }
+    pace.note(memory: hasCompacted ? nil : state.memory(of: grant).used, now: now.instant)
     guard exchange(&lacksRoom, with: false) else { return }
     let due = overlayDue
     publish(now: now, effects: &effects)

@@ -119,9 +119,10 @@ extension Peer {
     draft.writes = writes.compactMap { path, value in
       state.write(path, value, scope: scope, author: author, after: void[path])
     }
-    guard !draft.writes.isEmpty,
-      case .refused(.overQuota) = publish(draft, now: now, effects: &effects)
-    else { return }
+    guard !draft.writes.isEmpty else { return }
+    if !outrunsEarlierRelease(draft) {
+      guard case .refused(.overQuota) = publish(draft, now: now, effects: &effects) else { return }
+    }
     lacksRoom = true
     overlayDue = min(overlayDue, now.instant + Self.urgentCompactionDelay)
     var rest = writes.filter { !state.grows($0.path, to: $0.value, scope: scope) }

@@ -96,6 +96,25 @@ import Testing
     #expect(waits == [true, false, false])
   }
 
+  @Test func aRestartOfAPeerRenewsLittleOfAnOverdraft() throws {
+    var limits = StateLimits()
+    limits.quota.bytes = 64 << 10
+    var world = SmallWorld(limits: limits)
+    var stored = [world.adminGrant, world.euGrant]
+    for start in 0..<6 {
+      world.test = TestState(world.genesis, limits: limits)
+      var changes = StateChanges()
+      world.test.state.load(stored, now: Fake.now, changes: &changes)
+      for number in 0..<200 {
+        let deletion = world.admin.blindWrite(
+          "slice/s/\(start)-\(number)", nil, under: world.adminGrant.id, at: 10)
+        if world.test.take(deletion) == .accepted { stored.append(deletion) }
+      }
+    }
+    let use = try #require(world.test.state.quotasOfGrants(now: 0).first { $0.kind == .memory })
+    #expect(use.used > 2 * use.limit && use.used <= 2 * use.limit + (2 + 5) * use.limit / 16)
+  }
+
   @Test func whoGrantsSharesItsMemory() {
     var limits = StateLimits()
     limits.quota.bytes = 64 << 10

@@ -43,8 +43,7 @@ extension ReplicatedState {
     if engine.grants[Int(parent)].above.highest > time { time = now }
     guard time <= now else { return [] }
 
-    let (used, limit) = memory(parent)
-    let least = min(Self.leastGain, limit / 64)
+    let least = min(Self.leastGain, memory(parent).limit / 64)
     let remains = plain.map { self.remains(of: $0.slot) }
     let dead = remains.prefix { $0.isDead }.count
     var steps: [CompactionStep] = []
@@ -57,7 +56,7 @@ extension ReplicatedState {
     }
     // Near the quota, room is worth more traffic.
     let moved = Self.worthMoving(
-      remains[dead...], gaining: least, costPerGain: used > limit / 4 * 3 ? 32 : 4)
+      remains[dead...], gaining: least, costPerGain: isShortOfMemory(grant) ? 32 : 4)
     let paths = carriers.flatMap { pathsInEffect($0.slot) } + moved.flatMap(\.paths)
     for writes in signAgain(paths, scope, by: engine.grants[Int(parent)].grant.subject) {
       steps.append(CompactionStep(time: steps.last?.time.successor ?? time, writes: writes))

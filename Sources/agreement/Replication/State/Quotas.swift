@@ -186,12 +186,43 @@ extension ReplicatedState {
     }
     let growth = bytes - freedBytes(by: changeset, parent)
     let overdraft = max(0, engine.grants[account].usage.overdraft + growth)
-    guard growth <= 0 || overdraft <= credit(for: changeset, limit: limit) else {
+    // Half of the small overdraft is kept for what is signed again.
+    let changesValue = changeset.writes.contains {
+      $0.value != value($0.path, scope: changeset.scope)
+    }
+    let most = isOverdrawn(parent) ? limit / (changesValue ? 32 : 16) : limit
+    guard growth <= 0 || overdraft <= min(most, credit(for: changeset, limit: limit)) else {
       engine.grants[Int(parent)].usage.refusedBytes = bytes
       return .bytes(limit)
     }
     engine.grants[account].usage.overdraft = overdraft
     return nil
+  }
+
+  /// Whether an account holds twice the largest quota that it can have had. An overdraft begins at 0 with each start of
+  /// a peer, so only a small one is left then. A store of release 0.1.0 can be that large, and needs it to recover.
+  private func isOverdrawn(_ parent: GrantIndex) -> Bool {
+    let account = engine.lastPayer(of: parent)
+    let (used, limit) = memory(account)
+    let isCluster = engine.grants[Int(account)].cluster != nil
+    return used / 2 >= (isCluster ? limits.clusterBytes / limits.leastClusters : limit)
+  }
+
+  /// Returns the held bytes that count against a grant, and their limit.
+  public func memory(of grant: Digest) -> (used: Int, limit: Int) {
+    engine.nodes[grant].map(memory) ?? (0, 0)
+  }
+
+  /// Whether a changeset takes more room than it frees at once.
+  public func takesRoom(_ changeset: Changeset) -> Bool {
+    guard let parent = engine.nodes[changeset.under] else { return true }
+    return changeset.heldBytes > freedBytes(by: changeset, parent)
+  }
+
+  /// Whether more than three quarters of a grant's memory are in use.
+  public func isShortOfMemory(_ grant: Digest) -> Bool {
+    let (used, limit) = memory(of: grant)
+    return used > limit / 4 * 3
   }
 
   /// How far a changeset may overdraw a quota.

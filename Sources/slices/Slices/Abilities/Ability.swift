@@ -17,6 +17,8 @@ public enum Ability: Int, CaseIterable, Sendable {
   case sliceDeclarations
   case followReplicas
   case rotationGrace
+  /// It takes the floor of a compaction after the writes that were signed again, and lets those overdraw a quota.
+  case compactionRounds
 
   public var name: String { "\(self)" }
 }
