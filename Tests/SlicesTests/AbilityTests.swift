@@ -51,6 +51,7 @@ private struct Sibling {
     let released = [
       "sponsoredTokens", "findings", "accessRules", "exportRules", "trafficPolicies", "dualStack",
       "ordinaryNames", "spreads", "sliceDeclarations", "followReplicas", "rotationGrace",
+      "compactionRounds",
     ]
     #expect(released.indices.compactMap { Ability(rawValue: $0)?.name } == released)
     #expect(Ability.allCases.count <= 63)
@@ -127,6 +128,17 @@ private struct Sibling {
     manifest.rotation.grace = .seconds(30 * 86_400)
     let plan = try SlicePlan(applying: manifest, to: world.table)
     #expect(plan.notes == ["b runs release 0.2.0, which ignores rotation.grace"])
+  }
+
+  @Test func thePlanSaysThatAnotherIntervalEndsTheGrace() throws {
+    let world = World()
+    var manifest = slice(members: [member("a"), member("b")])
+    manifest.rotation = SliceRotation(interval: .seconds(43_200))
+    let notes = try SlicePlan(applying: manifest, to: world.table).notes
+    #expect(notes.count { $0.hasPrefix("with the interval 12h, rotation.grace is 0s") } == 1)
+    manifest.rotation.grace = .seconds(3_600)
+    let chosen = try SlicePlan(applying: manifest, to: world.table).notes
+    #expect(!chosen.contains { $0.hasPrefix("with the interval") })
   }
 
   @Test func thePlanNamesMembersThatMayIgnoreASetting() throws {

@@ -10,7 +10,7 @@ public struct TimeSpan: Hashable, Comparable, Sendable, CustomStringConvertible 
     TimeSpan(milliseconds: count &* 1000)
   }
 
-  public static let rule = "a duration such as 24h, 90m, 1h30m, 2s or 500ms"
+  public static let rule = "a duration such as 7d, 24h, 90m, 1h30m, 2s or 500ms"
 
   private static let units: [(name: String, milliseconds: Int64)] = [
     ("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1),

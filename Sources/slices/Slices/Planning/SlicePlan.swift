@@ -57,7 +57,7 @@ public struct SlicePlan: Hashable, Sendable {
     let name = manifest.name
     builder.put(manifest.network, at: .slice(name), evenIfDefault: true)
     builder.put(manifest.isolation, at: .section(name, .isolation))
-    builder.put(manifest.rotation, at: .section(name, .rotation))
+    builder.putRotation(of: manifest)
     builder.put(manifest.qos, at: .section(name, .qos))
     builder.put(manifest.dns, at: .section(name, .dns))
     builder.put(manifest.placement, at: .section(name, .placement))
@@ -164,6 +164,19 @@ struct PlanBuilder<Source: RegisterSource> {
       : .map(
         fields: Dictionary(fields.map { ($0.name, $0.value) }, uniquingKeysWith: { a, _ in a }))
     record(path, old: old, new: new)
+  }
+
+  /// Another interval ends the default grace, which the changed fields do not show.
+  mutating func putRotation(of manifest: SliceManifest) {
+    let path = SlicePath.section(manifest.name, .rotation)
+    let old = source.value(path.text).flatMap { try? SliceRotation.read($0) } ?? SliceRotation()
+    let new = manifest.rotation
+    put(new, at: path)
+    guard new.interval != old.interval, old.grace.milliseconds > 0, new.grace.milliseconds == 0
+    else { return }
+    notes.append(
+      "with the interval \(new.interval), rotation.grace is 0s: a site without its peer or API server "
+        + "may form no new tunnel after \(new.overlap). Set rotation.grace to give it longer")
   }
 
   /// Each rule has its own register. Rules only allow, so no mixture of old and new ones allows what neither does.
