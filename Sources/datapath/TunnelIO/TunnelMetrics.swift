@@ -4,12 +4,7 @@ internal import Tunnel
 
 /// Tunnels as metrics, by slice and remote cluster.
 package enum TunnelMetrics {
-  /// A tunnel that was removed loses its series; with its last values it would keep alerts firing.
   package static func set(all statuses: [GatewayStatus], in registry: MetricsRegistry) {
-    let present = statuses.flatMap { status in
-      status.tunnels.map { [status.replica, $0.slice, $0.cluster, $0.replica] }
-    }
-    registry.retain(labels: ["gateway", "slice", "cluster", "replica"], values: Set(present))
     for status in statuses { set(status, in: registry) }
   }
 

@@ -124,17 +124,6 @@ public final class MetricsRegistry: Sendable {
     state.withLock { $0.families[name] = family }
   }
 
-  /// Forgets the series of all metrics whose first labels are these, unless they have one of these values.
-  public func retain(labels: [String], values: Set<[String]>) {
-    state.withLock { state in
-      for (name, family) in state.families where family.labels.starts(with: labels) {
-        state.families[name]?.series = family.series.filter {
-          values.contains(Array($0.key.prefix(labels.count)))
-        }
-      }
-    }
-  }
-
   /// Registers a function that runs before each exposition, to set values that are read rather than counted.
   ///
   /// It gets an empty registry for that exposition alone, so the series of things that are gone end with them.
