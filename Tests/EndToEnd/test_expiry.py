@@ -203,3 +203,14 @@ def test_a_rollback_believes_no_key_that_this_machine_has_revoked(hosts, signer)
     b.wait_joined()
     done = b.cli("rollback", demo.SLICE, "--yes", check=False)
     assert done.returncode == 1 and "under the revoked grant" in done.stderr, done
+
+
+def test_a_members_floor_on_a_signers_grant_stops_no_rollback(hosts, signer):
+    grant = signer.grant()
+    apply(signer.a, demo.manifest("a", "4s"))
+    signer.sign("3s")
+    claim = signer.peer.changeset(floors=[member_key.floor(bytes.fromhex(grant), 2**64 - 1)])
+    result, = signer.a.api("/v1/changesets", member_key.block(1, claim))["results"]
+    assert result["outcome"] == "accepted" and signer.states() == {grant: "valid"}, result
+    signer.a.cli("rollback", demo.SLICE, "--yes")
+    assert signer.ttl() == "4s"
