@@ -140,7 +140,7 @@ public struct Membership: Sendable {
 
   private mutating func noteDelay(_ late: Duration, _ now: Instant) {
     let delay = slowness.delay(now)
-    // Lateness that has become usual is no pause, or no suspicion would ever end.
+    // Usual lateness does not count as a pause, or no suspicion would ever end.
     if late > Self.pauseThreshold { resume(after: max(.zero, late - delay / 2), now) }
     // One pause says little about the next turn. Each further one can double the estimate.
     slowness.timerWasLate(by: min(late, max(Self.pauseThreshold / 2, delay)), now)
