@@ -194,7 +194,7 @@ final class Network {
   }
 
   private func hand(_ input: Membership.Input, to i: Int) {
-    guard let processor else { return self.input(i, input) }
+    guard let processor, processor.runs(i) else { return self.input(i, input) }
     if processor.isIdle { push(time, .nextTurn) }
     processor.add(input, for: i)
   }
@@ -213,7 +213,7 @@ final class Network {
 
   private func perform(_ effects: [Membership.Effect], of i: Int) {
     for effect in effects {
-      processor?.charge(effect)
+      if processor?.runs(i) == true { processor?.charge(effect) }
       switch effect {
       case .send(let to, let messages):
         let size = messages.reduce(0) { $0 + Self.size($1) }
@@ -229,7 +229,7 @@ final class Network {
         deliver([message], from: i, to: target, after: wait)
       case .streamProbe(let to):
         guard let target = indices[to] else { continue }
-        let answers = isReachable(i, target)
+        let answers = isReachable(i, target) && processor?.isBehind(target) != true
         let wait =
           answers
           ? delay(i, target) * 2 + retransmissions(i, target) + retransmissions(target, i)

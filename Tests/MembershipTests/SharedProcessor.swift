@@ -12,10 +12,17 @@ final class SharedProcessor {
   var speed: Int
   private(set) var work = 0
   private(set) var isIdle = true
+  private let users: Set<Int>?
   private var order: [Int] = []
   private var inputs: [Int: [Membership.Input]] = [:]
 
-  init(speed: Int) { self.speed = speed }
+  /// - Parameter users: `nil` for all nodes.
+  init(speed: Int, users: Set<Int>? = nil) { (self.speed, self.users) = (speed, users) }
+
+  func runs(_ node: Int) -> Bool { users?.contains(node) ?? true }
+
+  /// Whether a node has more than a second's input to read. It then misses probes on streams too.
+  func isBehind(_ node: Int) -> Bool { inputs[node]?.count ?? 0 > speed }
 
   func add(_ input: Membership.Input, for node: Int) {
     isIdle = false

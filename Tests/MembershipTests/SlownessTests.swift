@@ -39,6 +39,22 @@ import Testing
     #expect(processor.work - work < 20 * speed / 2)
   }
 
+  /// A quiet member needs a speed of 6. At 4 it falls behind, and the others hold it dead.
+  @Test(arguments: 1...2 as ClosedRange<UInt64>)
+  func probesDoNotKeepOneMemberOverloaded(seed: UInt64) {
+    let network = ScenarioTests.settled(100, seed: seed)
+    let processor = SharedProcessor(speed: 4, users: [0])
+    network.processor = processor
+    network.run(for: .seconds(30))
+    #expect(network.transitions.contains { $0.subject == 0 && $0.to == .dead })
+    processor.speed = 70
+    network.run(for: .seconds(75))
+    let (accusations, work) = (network.accusations, processor.work)
+    network.run(for: .seconds(20))
+    #expect(network.accusations == accusations && network.isAccurate)
+    #expect(processor.work - work < 20 * 10)
+  }
+
   @Test func anAccusationThatWaitedThroughAPauseDelaysNoVerdict() throws {
     let network = ScenarioTests.settled(9, seed: 1)
     network.crash(1)

@@ -7,7 +7,7 @@ struct Probe: Sendable {
     case turn
     /// Another member accuses it: confirm or let it refute.
     case confirmation
-    /// Dead or never seen: is it there again?
+    /// Dead, never seen, or accused enough: is it there again?
     case contact
   }
 
@@ -88,6 +88,8 @@ extension Membership {
     let position = (table.ringPosition(of: id) + distance - 1) % table.count
     var slot = table.ring[position]
     switch table[slot].state {
+    case .suspect where !needsConfirmation(slot) && !needsRelay(slot):
+      startProbe(of: slot, .contact, instant, &effects)
     case .alive, .degraded, .suspect: startProbe(of: slot, .turn, instant, &effects)
     case .unknown: startProbe(of: slot, .contact, instant, &effects)
     case .dead, .left:

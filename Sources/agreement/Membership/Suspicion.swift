@@ -44,7 +44,7 @@ extension Membership {
     // Those who will confirm or refute hear it first.
     let message = [Message.evidence([.accusation(accusation)])]
     effects.append(.send(to: subject.subject, message))
-    if earlier.isEmpty {
+    if earlier.isEmpty, needsConfirmation(slot) {
       for confirmer in confirmers(of: slot) {
         effects.append(.send(to: table.id(confirmer), message))
       }
@@ -78,7 +78,7 @@ extension Membership {
       .event(.accused(accusation.subject, accusers: cases[index].accusations.count)))
     if quietly { return }
     broadcast(.accusation(accusation), urgent: true, now: now)
-    if isFirst, accusation.accuser != id, isConfirmer(of: slot) {
+    if isFirst, accusation.accuser != id, needsConfirmation(slot), isConfirmer(of: slot) {
       startProbe(of: slot, .confirmation, now, &effects)
     }
   }
@@ -163,7 +163,9 @@ extension Membership {
   private mutating func confirmByChance(
     _ index: Int, _ now: Instant, _ effects: inout [Effect]
   ) {
-    guard cases[index].accusations.count < configuration.accuserThreshold else { return }
+    guard cases[index].accusations.count < configuration.accuserThreshold,
+      needsConfirmation(cases[index].slot)
+    else { return }
     let volunteers = 2 * configuration.accuserThreshold
     guard Int.random(in: 0..<max(table.presentCount, 1), using: &rng) < volunteers else { return }
     startProbe(of: cases[index].slot, .confirmation, now, &effects)
@@ -220,6 +222,13 @@ extension Membership {
   }
 
   // MARK: Confirmers
+
+  /// Whether a suspect is worth more probes. A degraded member gets the longest suspicion, however many accuse it. If it
+  /// is overloaded, their probes would keep it so: each that fails is 13 pings. Among few members they cost little, and
+  /// may be the only pings that get through.
+  func needsConfirmation(_ slot: Int32) -> Bool {
+    !isDegraded(slot) || table.presentCount <= 2 * configuration.confirmersPerSide
+  }
 
   /// The present members next to a suspect in the ring, on either side. The ring is one of hashes,
   /// so they are in different places and no single lost link speaks through all of them.
