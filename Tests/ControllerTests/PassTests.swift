@@ -244,6 +244,55 @@ import Testing
     #expect(world.nextPass() == nil, "one pass takes all changes of a burst")
   }
 
+  /// Returns the starts of the passes of a minute in which `input` comes after each, from the first.
+  private mutating func starts(ofPassesOf length: Duration, for input: Controller.Input)
+    -> [Duration]
+  {
+    world.pass()
+    world.advance(.seconds(1))
+    world.configuringTime = length
+    let (first, end) = (world.now.instant, world.now.instant + .seconds(60))
+    var starts: [Duration] = []
+    while world.now.instant < end, !world.run(input).effects.isEmpty || world.nextPass() != nil {
+      starts.append(world.now.instant - first - length)
+    }
+    return starts
+  }
+
+  @Test mutating func quickPassesForLivenessAndAllForChangesWaitOnlyForTheRest() {
+    let quick = starts(ofPassesOf: .milliseconds(1), for: .livenessChanged)
+    #expect(zip(quick, quick.dropFirst()).allSatisfy { $1 - $0 == .milliseconds(11) })
+    let slow = starts(ofPassesOf: .milliseconds(500), for: .changed)
+    #expect(quick.count > 5_000 && slow.count >= 100)
+  }
+
+  @Test mutating func slowPassesForLivenessTakeAnEighthOfTheTime() {
+    let starts = starts(ofPassesOf: .milliseconds(400), for: .livenessChanged)
+    #expect(starts.prefix(2) == [.zero, .milliseconds(500)], "the first news waits for nothing")
+    #expect(
+      zip(starts, starts.dropFirst()).suffix(10).allSatisfy { $1 - $0 == .milliseconds(3_200) })
+    let end = world.now.instant
+    #expect(world.send(.livenessChanged).isEmpty)
+    world.pass()
+    #expect(
+      world.now.instant - end == .milliseconds(100 + 400), "a change does not wait for the pace")
+    #expect(world.nextPass() == nil, "its pass has seen who answers")
+  }
+
+  @Test mutating func livenessWaitsFourSecondsAtMost() {
+    let starts = starts(ofPassesOf: .seconds(10), for: .livenessChanged)
+    #expect(starts.prefix(3) == [.zero, .seconds(14), .seconds(28)])
+  }
+
+  @Test func aChangeAmongNewsOfLivenessIsNotPaced() {
+    var news = PendingNews()
+    for kind in [PendingNews.Kind.liveness, .change, .liveness] { news.add(kind) }
+    guard case (.changed, .tick) = (news.takeInput(), news.takeInput()) else {
+      Issue.record("the change was lost, or told twice")
+      return
+    }
+  }
+
   @Test mutating func thePlatformCanAskForALaterPass() {
     world.report.recheckAfter = .seconds(7)
     world.pass()

@@ -37,7 +37,7 @@ final class SimulatedPasses {
   private unowned let platform: any SimulatedPlatform
   /// The registers that changed since the last snapshot.
   private var registers = Changes<RegisterName>.nothing
-  private var hasChanged = false
+  private var news = PendingNews()
   private let timer: SimulatedTimer
 
   init(_ process: SimulatedProcess, platform: any SimulatedPlatform) {
@@ -57,16 +57,16 @@ final class SimulatedPasses {
       case .registersChanged(let names):
         registers.formUnion(.only(Set(names)))
         wake()
-      case .peersChanged, .event(.membership(.state)), .event(.caughtUp), .event(.doubtChanged):
-        wake()
+      case .peersChanged, .event(.caughtUp), .event(.doubtChanged): wake()
+      case .event(.membership(.state)): wake(for: .liveness)
       default: break
       }
     }
   }
 
   /// Informs the controller that something changed.
-  func wake() {
-    hasChanged = true
+  func wake(for kind: PendingNews.Kind = .change) {
+    news.add(kind)
     schedule(at: process.now.instant)
   }
 
@@ -84,7 +84,7 @@ final class SimulatedPasses {
   private func schedule(at deadline: Instant) {
     timer.fire(by: deadline) { [weak self] in
       guard let self else { return }
-      handle(exchange(&hasChanged, with: false) ? .changed : .tick)
+      handle(news.takeInput())
     }
   }
 

@@ -46,7 +46,9 @@ final class HostCluster: TrafficCluster, SimulatedPlatform {
     end.onChange = { [unowned self] in
       process.schedule(after: site.delay(upTo: .milliseconds(100))) { [self] in
         let current = Set(site.tunnels.answering(from: site.name).map(\.cluster))
-        if exchange(&answering, with: current) != current { runner?.wake() }
+        let before = exchange(&answering, with: current)
+        guard before != current else { return }
+        runner?.wake(for: before.isSubset(of: current) ? .liveness : .change)
       }
     }
     site.tunnels.add(end)

@@ -7,8 +7,9 @@ public import Slices
 /// Decides what this cluster does with the agreed state, in which order, and when. It runs on every platform and in the
 /// simulator.
 ///
-/// The caller passes `.changed` whenever the peer or the platform has news, passes `.tick` at `nextDeadline`, and carries
-/// out the effects in their order. A *pass* is three questions, each an effect that the caller answers with an input:
+/// The caller passes `.changed` or `.livenessChanged` whenever the peer or the platform has news, passes `.tick` at
+/// `nextDeadline`, and carries out the effects in their order. A *pass* is three questions, each an effect that the caller
+/// answers with an input:
 ///
 /// 1. `.read` → `.snapshot`: the peer's state.
 /// 2. `.observe` → `.observed`: the cluster's services and gateways.
@@ -123,6 +124,7 @@ public struct Controller: Sendable {
     if startedAt == nil { startedAt = now.instant }
     switch (input, phase) {
     case (.changed, _): schedule.request()
+    case (.livenessChanged, _): schedule.requestForLiveness(at: now.instant)
     case (.networks(let networks), _):
       let importer = Importer(cluster: cluster, networks: networks)
       // A pass that waits for its snapshot still uses the new networks.
@@ -175,7 +177,7 @@ public struct Controller: Sendable {
     } else {
       view.rebuild(from: source)
     }
-    if peer.hasSuspects { schedule.request(at: now.instant + Self.suspicionInterval) }
+    if peer.hasSuspects { schedule.requestForLiveness(at: now.instant + Self.suspicionInterval) }
     var (gateway, waiting) = GatewayReconciler.desired(view, cluster: cluster)
     let missed = peer.missedClusters
     if !missed.isEmpty { gateway.doubted = missed.intersection(gateway.tunnels.map(\.cluster)) }

@@ -7,6 +7,8 @@ extension Controller {
   public enum Input: Sendable {
     /// The peer's state or the cluster changed. The first one starts the controller.
     case changed
+    /// A member or a tunnel has begun or ceased to answer.
+    case livenessChanged
     /// `nextDeadline` has come.
     case tick
     /// The cluster's own addresses, which no import may have.

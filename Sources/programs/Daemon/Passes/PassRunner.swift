@@ -39,7 +39,7 @@ final class PassRunner: Sendable {
     var status = Status()
     /// The registers that changed since the last snapshot.
     var registers = Changes<RegisterName>.nothing
-    var hasChanged = true
+    var news = PendingNews()
     var task: Task<Void, Never>?
   }
 
@@ -78,12 +78,12 @@ final class PassRunner: Sendable {
       if case .registers(let names) = change {
         self?.state.withLock { $0.registers.formUnion(.only(Set(names))) }
       }
-      self?.wake()
+      if case .presence = change { self?.wake(for: .liveness) } else { self?.wake() }
     }
     names.observe { [weak self] in self?.wake() }
+    wake()
     let task = Task { await self.run(controller, executor) }
     state.withLock { $0.task = task }
-    wake()
   }
 
   /// Waits for the end of a running pass.
@@ -93,8 +93,8 @@ final class PassRunner: Sendable {
   }
 
   /// Informs the controller that something changed.
-  func wake() {
-    state.withLock { $0.hasChanged = true }
+  func wake(for news: PendingNews.Kind = .change) {
+    state.withLock { $0.news.add(news) }
     wakeUps.continuation.yield()
   }
 
@@ -102,8 +102,7 @@ final class PassRunner: Sendable {
     var controller = initial
     var timer: Task<Void, Never>?
     for await _ in wakeUps.stream {
-      let hasChanged = state.withLock { exchange(&$0.hasChanged, with: false) }
-      var inputs: [Controller.Input] = [hasChanged ? .changed : .tick]
+      var inputs = [state.withLock { $0.news.takeInput() }]
       while !inputs.isEmpty {
         var effects: [Controller.Effect] = []
         let work = watchdog.begin("planning")

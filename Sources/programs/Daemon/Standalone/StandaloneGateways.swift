@@ -23,7 +23,7 @@ final class StandaloneGateways: Sendable {
   private let state = Mutex(State())
 
   private struct State {
-    var onChange: (@Sendable () -> Void)?
+    var onChange: (@Sendable (PendingNews.Kind) -> Void)?
     var members: [Member] = []
     var problem: String?
     /// The address of the first gateway's socket; `nil` while no gateway runs.
@@ -60,7 +60,7 @@ final class StandaloneGateways: Sendable {
 
   /// Opens ports, or gets ready to write plans. What fails is said, and the rest of the peer works.
   /// `onChange`: something happened that planning has to know.
-  func open(onChange: @escaping @Sendable () -> Void) {
+  func open(onChange: @escaping @Sendable (PendingNews.Kind) -> Void) {
     state.withLock { $0.onChange = onChange }
     open()
   }
@@ -133,8 +133,8 @@ final class StandaloneGateways: Sendable {
     if state.withLock({ $0.addresses.follow(present, now: SystemClock.instant) }) { wake() }
   }
 
-  private func wake() {
-    state.withLock { $0.onChange }?()
+  private func wake(for news: PendingNews.Kind = .change) {
+    state.withLock { $0.onChange }?(news)
   }
 
   private var members: [Member] { state.withLock { $0.members } }
@@ -226,7 +226,8 @@ final class StandaloneGateways: Sendable {
       logger.notice(
         change ? "tunnel up" : "tunnel down",
         metadata: ["slice": "\(slice)", "cluster": "\(cluster)"])
-      wake()
+      // A failover waits for no pace.
+      wake(for: change ? .liveness : .change)
     case .established(let slice, let cluster, _):
       logger.info(
         "tunnel established", metadata: ["slice": "\(slice)", "cluster": "\(cluster)"])

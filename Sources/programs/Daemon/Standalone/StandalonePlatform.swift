@@ -92,7 +92,7 @@ final class StandalonePlatform: Platform {
     }
     try await dns.start(configuration.standalone.dnsListen, zones: engine.identity.genesis.zones)
     engine.publish(networks: HostNetworks.networks())
-    gateways.open { [passes] in passes.wake() }
+    gateways.open { [passes] in passes.wake(for: $0) }
     try passes.start(executor)
     reader.async { self.followServices() }
     let interval = configuration.gateway.planFiles.isEmpty ? Self.hostInterval : Self.pollInterval
