@@ -83,6 +83,7 @@ public struct Shaper: ~Copyable {
     order = []
     for number in 0..<TunnelLimits.devices {
       guard let rule = plan.rules[number] else {
+        guard slices[number].rule != nil else { continue }
         waiting -= slices[number].waiting
         slices[number].free()
         slices[number] = Slice()

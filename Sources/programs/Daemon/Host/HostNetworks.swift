@@ -75,12 +75,14 @@ enum HostNetworks {
 
   /// Returns the routes over a router, without those of slices, from the kernel's tables (proc_net(5)).
   private static func routes() -> [Route] {
-    func rows(_ name: String) -> [[Substring]] {
+    func rows(_ name: String) -> [[String]] {
       // Foundation stops at the first short read, which in /proc comes after one page.
       let bytes = (try? Files.read("/proc/net/\(name)").bytes) ?? []
-      let table = String(decoding: bytes, as: UTF8.self)
-      return table.split(separator: "\n").map { $0.split(whereSeparator: \.isWhitespace) }
-        .filter { row in row.count > 9 && !row.contains { $0.hasPrefix(GatewayDevice.namePrefix) } }
+      // Every pass reads the tables, and splitting by characters is slow.
+      let rows = bytes.split(separator: UInt8(ascii: "\n")).map { $0.split { $0 <= 0x20 } }
+      let prefix = Array(GatewayDevice.namePrefix.utf8)
+      return rows.filter { row in row.count > 9 && !row.contains { $0.starts(with: prefix) } }
+        .map { $0.map { String(decoding: $0, as: UTF8.self) } }
     }
     let v4 = rows("route").compactMap { row -> Route? in
       let numbers = [1, 2, 7].compactMap { UInt32(row[$0], radix: 16)?.bigEndian }

@@ -23,9 +23,11 @@ struct HostAnswerRules {
     // A set for each address: nftables 1.0.6 crashes on a map from several fields into a header.
     for (number, target) in Set(servers.map(\.target)).sorted().enumerated() {
       let asked = "asked-\(number)-\(slice.slice)"
+      // By default the kernel walks all buckets of such a set every second, however few are in use (`nft_rhash_gc` in
+      // net/netfilter/nft_set_hash.c). An expired element matches nothing meanwhile.
       let lines = [
         "type \(type) . inet_service . inet_service", "flags dynamic, timeout", "timeout 2m",
-        "size 65535",
+        "gc-interval 20s", "size 65535",
       ]
       collections.append(.init(head: "set \(asked)", lines: lines, elements: []))
       questions.append(
