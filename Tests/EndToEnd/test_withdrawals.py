@@ -22,8 +22,9 @@ def connect(host, address, port=80):
 
 
 def goes_on(link):
-    link.send(b"?")
     try:
+        # A reset that came since the last call shows here.
+        link.send(b"?")
         return link.recv(1) == b"?"
     except ConnectionResetError:
         return False
