@@ -30,6 +30,7 @@ def test_deleted_peers_lose_no_request(lab, pair):
         disruptions.delete_all_peers(lab.clusters["eu"], running)
 
 
+@pytest.mark.slow
 def test_a_drain_of_the_leaders_node_loses_no_request(lab, pair):
     """The peer has to leave its local volume, and moves back when the node takes Pods again."""
     eu = lab.clusters["eu"]

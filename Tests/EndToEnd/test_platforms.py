@@ -123,15 +123,16 @@ CHOICES = {
     "cilium": {"DNS coredns"}}
 
 
-def beside_plain(*profiles, marks=()):
-    return pytest.param([PLAIN, *profiles], id="-".join(profile.name for profile in profiles), marks=marks)
+def beside_plain(*profiles):
+    return pytest.param([PLAIN, *profiles], id="-".join(profile.name for profile in profiles))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("described", [
     beside_plain(GKE, K3S),
-    *(beside_plain(one, marks=pytest.mark.slow) for one in PROFILES.values() if one not in (GKE, K3S)),
+    *(beside_plain(one) for one in PROFILES.values() if one not in (GKE, K3S)),
     # Neither reaches a node of the other, and no third cluster could relay.
-    pytest.param([EKS, GKE], id="two-private-clouds", marks=pytest.mark.slow)])
+    pytest.param([EKS, GKE], id="two-private-clouds")])
 def test_install_request_doctor_uninstall(start_lab, described):
     lab = start_lab(*described)
     before = {name: traces(cluster) for name, cluster in lab.clusters.items()}

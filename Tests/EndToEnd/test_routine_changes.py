@@ -3,6 +3,8 @@
 `test_ordinary_changes.py` and `test_spread.py` have the long forms. The changes run in turn: side by side they starve
 the peers on two cores, and lookups time out."""
 
+import pytest
+
 from lab import moving, spreading
 from lab.ordinary_changes import Application, remove_export, roll_out
 
@@ -20,6 +22,7 @@ def test_a_deployment_moves_to_the_other_cluster_and_back_and_loses_no_request(w
     moving.there_and_back(with_starling).assert_no_loss()
 
 
+@pytest.mark.slow
 def test_replicas_burst_from_a_full_quota_and_return_without_a_lost_request(with_starling):
     with spreading.example(with_starling):
         streams = spreading.burst_and_back(with_starling)

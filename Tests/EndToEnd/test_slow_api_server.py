@@ -13,6 +13,7 @@ from lab.kube.traits import Traits
 from lab.slow_front import LOST, SlowFront
 
 
+@pytest.mark.slow
 def test_install_and_uninstall_outlast_a_slow_api_server(start_lab, tmp_path):
     cluster = start_lab(Traits("eu")).clusters["eu"]
     with contextlib.closing(SlowFront(cluster.access, tmp_path)) as front:
