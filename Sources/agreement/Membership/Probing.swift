@@ -7,7 +7,7 @@ struct Probe: Sendable {
     case turn
     /// Another member accuses it: confirm or let it refute.
     case confirmation
-    /// Dead, never seen, or accused enough: is it there again?
+    /// Dead, never seen, or a degraded suspect: is it there again?
     case contact
   }
 

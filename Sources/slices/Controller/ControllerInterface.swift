@@ -7,7 +7,7 @@ extension Controller {
   public enum Input: Sendable {
     /// The peer's state or the cluster changed. The first one starts the controller.
     case changed
-    /// A member or a tunnel has begun or ceased to answer.
+    /// A member has another state, or a tunnel has come up. Its pass may wait, so a lost tunnel is `changed`.
     case livenessChanged
     /// `nextDeadline` has come.
     case tick
