@@ -133,6 +133,55 @@ def test_k3s(start_lab):
                "the Corefile is restored", 0.5)
 
 
+ARCHIVE = "/opt/lab/images/pause.tar"
+
+
+def node_info(cluster):
+    return get(cluster, "node", cluster.nodes[0].name)["status"]["nodeInfo"]
+
+
+def propagating_pod():
+    return pod("mounts", volumes=[{"name": "netns", "hostPath": {"path": "/run/netns", "type": "DirectoryOrCreate"}}],
+               container={"securityContext": {"privileged": True}, "volumeMounts": [
+                   {"name": "netns", "mountPath": "/run/netns", "mountPropagation": "Bidirectional"}]})
+
+
+def test_k3d(start_lab):
+    k3d, = start_lab(platforms.K3D).clusters.values()
+    node = k3d.nodes[0]
+    with pytest.raises(LabError, match="No help topic for 'ctr'"):
+        node.run("k3s", "ctr", "-n", "k8s.io", "images", "import", ARCHIVE)
+    assert images.PAUSE in node.run(
+        "ctr", "--address", "/run/k3s/containerd/containerd.sock", "-n", "k8s.io", "images", "import", ARCHIVE)
+    assert "-A KUBE-SERVICES" in node.run("iptables-save")
+    start(k3d, propagating_pod())
+
+
+def test_minikube(start_lab):
+    minikube, = start_lab(platforms.MINIKUBE).clusters.values()
+    node = minikube.nodes[0]
+    assert node_info(minikube)["containerRuntimeVersion"].startswith("docker://")
+    with pytest.raises(LabError, match="/run/containerd/containerd.sock"):
+        node.run("ctr", "--connect-timeout=1s", "-n", "k8s.io", "images", "import", ARCHIVE)
+    assert images.PAUSE in node.run("sh", "-c", f"docker load <{ARCHIVE}")
+    start(minikube, propagating_pod())
+    source = get(minikube, "pod", "mounts")["status"]["podIP"]
+    rules = node.run("iptables-save")
+    assert f"-A POSTROUTING -s {source}/32" in rules and "-A KUBE-SERVICES" in rules
+
+
+def test_docker_desktop(start_lab):
+    desktop, = start_lab(platforms.DOCKER_DESKTOP).clusters.values()
+    assert node_info(desktop)["osImage"] == "Docker Desktop"
+    start(desktop, pod("echo"))
+    expose(desktop, "echo")
+    assert address(desktop, "echo") == "localhost"
+    # The API server takes this Pod, so no dry run shows the fault.
+    desktop.apply(propagating_pod())
+    wait_for_warning(desktop, "mounts", "is not a shared mount")
+    assert get(desktop, "pod", "mounts")["status"]["phase"] == "Pending"
+
+
 def test_openshift(start_lab):
     cluster, = start_lab(platforms.OPENSHIFT).clusters.values()
     cluster.kubectl("create", "rolebinding", "editor", "--clusterrole=edit", "--user=editor")

@@ -1,6 +1,6 @@
 """The objects that a new cluster starts with: its Nodes, its DNS and its storage class."""
 
-from . import components, images, kube_dns
+from . import components, dual_stack, images, kube_dns
 from .manifests import cluster_binding, cluster_role, manifest
 from .node import Node
 from .traits import JSON, Dns, Storage, Traits
@@ -15,7 +15,7 @@ def node(traits: Traits, machine: Node) -> JSON:
     pods, identity = components.pod_range(traits, machine), traits.identity
     labels, spec = dict(identity.labels), dict[str, object]()
     if traits.cni.has_node_ranges:
-        spec |= {"podCIDR": pods, "podCIDRs": [pods]}
+        spec |= {"podCIDR": pods, "podCIDRs": [pods, *[dual_stack.pod_range(machine)] * traits.is_dual_stack]}
     if identity.provider:
         spec["providerID"] = identity.provider.format(node=machine.name)
     if machine.number == 1 and identity.shows_control_plane:

@@ -29,9 +29,13 @@ def _now() -> str:
 class Controller:
     def __init__(self, nodes: list[Node], client: Client) -> None:
         self._nodes, self._client = {node.name: node for node in nodes}, client
+        self._selects_types = not client.call("GET", "version")["gitVersion"].startswith("v1.30.")
 
     def _services(self) -> list[JSON]:
-        return self._client.items("api/v1/services?fieldSelector=spec.type%3DLoadBalancer")
+        # Kubernetes 1.30 has no field selector for the type.
+        if self._selects_types:
+            return self._client.items("api/v1/services?fieldSelector=spec.type%3DLoadBalancer")
+        return [one for one in self._client.items("api/v1/services") if one["spec"]["type"] == "LoadBalancer"]
 
     def _nodes_with(self, condition: str, service: JSON) -> list[str]:
         """The addresses of the running nodes that get the Service's traffic, by a condition of their endpoints."""
@@ -89,6 +93,10 @@ class Addresses(Controller):
                 self._refuse(service, offer)
                 self._refused[uid] = offer
             if not isinstance(offer, Offer):
+                continue
+            if offer.is_on_localhost:
+                if not _ingress(service):
+                    self._set_status(service, loadBalancer={"ingress": [{"hostname": "localhost"}]})
                 continue
             if offer.domain:
                 name = f"a{uid[:8]}.{offer.domain}"

@@ -51,6 +51,7 @@ ip -batch /etc/lab/network
 nft -f /etc/lab/nftables
 for setting in ipv4/ip_forward bridge/bridge-nf-call-iptables; do echo 1 >"/proc/sys/net/$setting"; done
 for setting in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 >"$setting"; done
+[ ! -s /etc/lab/steps ] || sh -e /etc/lab/steps
 
 # Starts a component again when it ends, unless the lab has stopped it.
 supervise() {

@@ -19,7 +19,8 @@ class Client:
         return answer
 
     def items(self, path: str) -> list[dict[str, Any]]:
-        return list(self.call("GET", path)["items"])
+        # In Kubernetes 1.30 an empty list of admission policies lacks the member.
+        return list(self.call("GET", path).get("items", []))
 
     def patch(self, path: str, change: dict[str, Any]) -> None:
         self.call("PATCH", path, change, "application/merge-patch+json")

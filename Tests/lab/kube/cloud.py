@@ -73,10 +73,13 @@ class Cloud:
                 self._client.call("DELETE", f"api/v1/persistentvolumes/{name}")
 
     def _volume(self, storage: Storage, claim: JSON, node: Node) -> JSON:
-        """A volume of type `local`: unlike a hostPath, and like a cloud's disk, it gets the Pod's fsGroup."""
+        """By default of type `local`: unlike a hostPath, and like a cloud's disk, it gets the Pod's fsGroup."""
         name = f"pvc-{claim['metadata']['uid']}"
         path = f"{SHARED_VOLUMES if storage.is_shared else LOCAL_VOLUMES}/{name}"
-        os.makedirs(f"{self._shared}/{name}" if storage.is_shared else node.file(path), exist_ok=True)
+        folder = f"{self._shared}/{name}" if storage.is_shared else node.file(path)
+        os.makedirs(folder, exist_ok=True)
+        if storage.is_host_path:
+            os.chmod(folder, 0o777)
         hosts = list(self._nodes) if storage.is_shared else [node.name]
         return {
             "apiVersion": "v1", "kind": "PersistentVolume",
@@ -85,5 +88,6 @@ class Cloud:
                 "capacity": claim["spec"]["resources"]["requests"], "accessModes": claim["spec"]["accessModes"],
                 "claimRef": {key: claim["metadata"][key] for key in ("namespace", "name", "uid")},
                 "storageClassName": storage.name, "persistentVolumeReclaimPolicy": storage.reclaim,
-                "local": {"path": path}, "nodeAffinity": {"required": {"nodeSelectorTerms": [
+                "hostPath" if storage.is_host_path else "local": {"path": path},
+                "nodeAffinity": {"required": {"nodeSelectorTerms": [
                     {"matchExpressions": [{"key": addons.HOSTNAME, "operator": "In", "values": hosts}]}]}}}}

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from ..clusters import eventually
 from ..kubernetes_api import API, Kubeconfig
-from . import addons, cloud, components, images, kube_dns, network, programs, webhooks
+from . import addons, cloud, components, dual_stack, images, kube_dns, network, programs, webhooks
 from .client import Client
 from .credentials import Credentials
 from .enforcer import Enforcer
@@ -29,6 +29,8 @@ class Cluster:
         self._webhooks: webhooks.Server | None = None
         (folder / "shared-volumes").mkdir(parents=True)
         wires.add_cluster(number)
+        if traits.is_dual_stack:
+            wires.add_ipv6(number)
         if traits.is_private:
             wires.make_private(number)
         self._machines = [
@@ -47,6 +49,8 @@ class Cluster:
         for node in self.nodes:
             node.mount(folder / "shared-volumes", cloud.SHARED_VOLUMES, writable=True)
             components.add_pod_network(node, traits, [other for other in self.nodes if other is not node])
+            if traits.is_dual_stack:
+                dual_stack.connect(node, [other for other in self.nodes if other is not node])
             components.add_system(node, traits)
             components.add_runtime(node, traits)
             components.add_agents(node, traits, credentials)

@@ -4,9 +4,10 @@ The options are those of kubernetes.io/docs/reference (command-line-tools-refere
 docs/cri/config.md and docs/hosts.md."""
 
 import json
+import pathlib
 import shutil
 
-from . import enforcer, images, network, programs, registry
+from . import dual_stack, enforcer, images, network, programs, registry
 from .credentials import Credentials
 from .node import Node
 from .traits import Traits
@@ -25,14 +26,39 @@ def pod_range(traits: Traits, node: Node) -> str:
 
 
 def _version(traits: Traits) -> str:
-    return f"--version=v{programs.KUBERNETES}{traits.identity.version}"
+    return f"--version=v{traits.kubernetes}{traits.identity.version}"
+
+
+def _families(traits: Traits, ipv4: str, ipv6: str) -> str:
+    return f"{ipv4},{ipv6}" if traits.is_dual_stack else ipv4
 
 
 def add_common(node: Node, traits: Traits, credentials: Credentials) -> None:
-    node.mount(programs.servers(), "/opt/lab/kubernetes")
+    node.mount(programs.servers(traits.kubernetes), "/opt/lab/kubernetes")
+    tools = _tools(node, traits)
     for folder in sorted({"/usr/local/bin", traits.runtime_programs}):
-        node.mount(programs.debian() / "bin", folder)
+        node.mount(tools, folder)
     node.mount(credentials.folder, PKI)
+
+
+def _tools(node: Node, traits: Traits) -> pathlib.Path:
+    """The folder with Debian's programs, and with those that only this cluster has."""
+    usual = programs.debian() / "bin"
+    # Before 1.32 kube-proxy calls it to forget the UDP flows of an endpoint that is gone (pkg/proxy/conntrack).
+    needs_conntrack = int(traits.kubernetes.split(".")[1]) < 32
+    if not traits.scripts and not needs_conntrack:
+        return usual
+    node.mount(usual, "/opt/lab/debian")
+    own = node.file("/opt/lab/tools")
+    own.mkdir(parents=True)
+    for program in usual.iterdir():
+        (own / program.name).symlink_to(f"/opt/lab/debian/{program.name}")
+    if needs_conntrack:
+        shutil.copy(programs.conntrack(), own)
+    for name, text in traits.scripts.items():
+        (own / name).write_text(f"#!/bin/sh\n{text}\n")
+        (own / name).chmod(0o755)
+    return own
 
 
 def add_control_plane(node: Node, traits: Traits, credentials: Credentials) -> None:
@@ -50,7 +76,8 @@ def add_control_plane(node: Node, traits: Traits, credentials: Credentials) -> N
         f"--tls-cert-file={PKI}/server.crt", f"--tls-private-key-file={PKI}/server.key",
         f"--client-ca-file={PKI}/ca.crt", f"--token-auth-file={PKI}/tokens.csv",
         f"--kubelet-client-certificate={PKI}/admin.crt", f"--kubelet-client-key={PKI}/admin.key",
-        "--kubelet-preferred-address-types=InternalIP", f"--service-cluster-ip-range={SERVICE_RANGE}",
+        "--kubelet-preferred-address-types=InternalIP",
+        f"--service-cluster-ip-range={_families(traits, SERVICE_RANGE, dual_stack.SERVICE_RANGE)}",
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
         f"--service-account-key-file={PKI}/accounts.pub", f"--service-account-signing-key-file={PKI}/accounts.key",
         "--authorization-mode=Node,RBAC", "--enable-admission-plugins=NodeRestriction", "--allow-privileged",
@@ -97,7 +124,8 @@ def add_pod_network(node: Node, traits: Traits, others: list[Node]) -> None:
 def write_cni_files(node: Node, traits: Traits) -> None:
     """Leaves a file alone that has its content."""
     for name, content in traits.cni.files(pod_range(traits, node)).items():
-        path, text = f"{traits.cni.configuration}/{name}", json.dumps(content, indent=1)
+        path = f"{traits.cni.configuration}/{name}"
+        text = json.dumps(dual_stack.with_range(content, node) if traits.is_dual_stack else content, indent=1)
         if not node.file(path).exists() or node.file(path).read_text() != text:
             node.write(path, text)
 
@@ -123,6 +151,8 @@ def _bypass_node(node: Node, traits: Traits, routes: list[str]) -> None:
 def add_system(node: Node, traits: Traits) -> None:
     if traits.identity.system:
         node.write("/etc/os-release", f'PRETTY_NAME="{traits.identity.system}"\n')
+    if not traits.has_shared_mounts:
+        node.add_boot_steps("mount --make-rprivate /")
     for folder in traits.read_only:
         node.file(folder).mkdir(parents=True, exist_ok=True)
         node.mount(node.file(folder), folder)
@@ -159,12 +189,13 @@ def add_agents(node: Node, traits: Traits, credentials: Credentials) -> None:
         "evictionHard": {"memory.available": "50Mi"}})
     node.add_component([
         "kubelet", "--config=/etc/kubernetes/kubelet.json", "--kubeconfig=/etc/kubernetes/kubelet.conf",
-        f"--node-ip={node.address}", _version(traits)], stopped=True)
+        f"--node-ip={_families(traits, node.address, network.node_ipv6_address(*node.place))}", _version(traits)],
+        stopped=True)
     node.write("/etc/kubernetes/kube-proxy.conf", credentials.of_component("system:kube-proxy"))
     node.write("/etc/kubernetes/kube-proxy.json", {
-        "apiVersion": "kubeproxy.config.k8s.io/v1alpha1", "kind": "KubeProxyConfiguration", "mode": "nftables",
+        "apiVersion": "kubeproxy.config.k8s.io/v1alpha1", "kind": "KubeProxyConfiguration", "mode": traits.proxy_mode,
         "clientConnection": {"kubeconfig": "/etc/kubernetes/kube-proxy.conf"}, "oomScoreAdj": 0,
-        "clusterCIDR": f"{traits.pod_prefix}.0.0/16",
+        "clusterCIDR": _families(traits, f"{traits.pod_prefix}.0.0/16", dual_stack.PODS),
         # Zero leaves the size of the machine's table as it is.
         "conntrack": {"maxPerCore": 0}})
     node.add_component(["kube-proxy", "--config=/etc/kubernetes/kube-proxy.json"], stopped=True)

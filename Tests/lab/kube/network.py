@@ -1,6 +1,7 @@
 """The network between the clusters: a router in a namespace of its own, which is also the admin's machine.
 
-Cluster n has its nodes in 172.30.n.0/24 and its load balancers in 172.31.n.0/24. No route leads out of the lab."""
+Cluster n has its nodes in 172.30.n.0/24 and its load balancers in 172.31.n.0/24. With dual stack its nodes are also in
+fd00:30:n::/64. No route leads out of the lab."""
 
 import contextlib
 import ctypes
@@ -21,6 +22,14 @@ def node_address(cluster: int, node: int) -> str:
 
 def router_address(cluster: int) -> str:
     return node_address(cluster, 254)
+
+
+def node_ipv6_address(cluster: int, node: int) -> str:
+    return f"fd00:30:{cluster}::{node}"
+
+
+def router_ipv6_address(cluster: int) -> str:
+    return node_ipv6_address(cluster, 254)
 
 
 def balancer_addresses(cluster: int) -> list[str]:
@@ -65,6 +74,10 @@ class Network:
         # Without its own, a bridge takes the lowest address of its ports, which outdates ARP caches.
         self.ip(f"link add lan{cluster} address 02:00:00:00:{cluster:02x}:fe up type bridge",
                 f"addr add {router_address(cluster)}/24 dev lan{cluster}")
+
+    def add_ipv6(self, cluster: int) -> None:
+        self.router.check(["sysctl", "-qw", "net.ipv6.conf.all.forwarding=1", "net.bridge.bridge-nf-call-ip6tables=0"])
+        self.ip(f"addr add {router_ipv6_address(cluster)}/64 dev lan{cluster} nodad")
 
     def make_private(self, cluster: int) -> None:
         """The admin and the registry still reach the cluster's nodes."""

@@ -55,6 +55,7 @@ class Node:
         self.write("/etc/resolv.conf", f"nameserver {network.ADDRESS}\n")
         self.write("/etc/lab/cgroups", "".join(f"{h.controllers}\n" for h in cgroups.hierarchies() if h.controllers))
         self.write("/etc/lab/nftables", "")
+        self.write("/etc/lab/steps", "")
         self.set_routes([])
 
     # What is on its disk when it boots.
@@ -76,6 +77,11 @@ class Node:
                  f"route add default via {network.router_address(self.place[0])}"]
         lines += [f"route add {route}" for route in routes] + [f"rule add {rule}" for rule in rules]
         self.write("/etc/lab/network", "\n".join(lines))
+
+    def add_boot_steps(self, *commands: str) -> None:
+        """A shell runs them when the node has its network, and before its components start."""
+        with open(self.file("/etc/lab/steps"), "a") as steps:
+            print(*commands, sep="\n", file=steps)
 
     def add_component(self, command: Sequence[str], stopped: bool = False) -> None:
         """The component has the name of its program."""

@@ -6,7 +6,7 @@ platform's CNI under its file names, and CoreDNS stands in for kube-dns."""
 import dataclasses
 from collections.abc import Callable
 
-from . import openshift, providers
+from . import docker, openshift, providers
 from .manifests import custom_type, manifest
 from .traits import (
     COREFILE,
@@ -16,6 +16,7 @@ from .traits import (
     Cni,
     Dns,
     Identity,
+    Offer,
     Storage,
     Traits,
     bridge,
@@ -58,6 +59,52 @@ K3S = Traits(
     balancer=Balancer(uses_nodes=True),
     objects=[manifest("v1", "Service", {"name": "traefik", "namespace": "kube-system"}, spec={
         "type": "LoadBalancer", "ports": [{"name": "web", "port": 80}, {"name": "websecure", "port": 443}]})])
+
+# k3s in a container. Its image is that of package/Dockerfile in k3s-io/k3s, and its CNI folders are those of k3s since
+# 1.31.7 (k3d-io/k3d#1572). k3d shares the node's mounts (pkg/types/fixes). Unlike this profile, the image has programs
+# only in /bin.
+K3D = dataclasses.replace(
+    K3S, name="k3d", proxy_mode="iptables", identity=dataclasses.replace(K3S.identity, system="K3s v1.34.3+k3s1"),
+    runtime_socket="/run/k3s/containerd/containerd.sock",
+    # The image's k3s is cmd/server, whose subcommand gives all its arguments to ctr, also the word "ctr". So k3d calls
+    # ctr under its own name (pkg/client/tools.go).
+    scripts={"k3s": 'exec ctr "$@"'})
+
+
+def _minikube_bridge(subnet: str) -> dict[str, JSON]:
+    """pkg/minikube/cni/bridge.go. The plugin masquerades all that leaves the Pods' range, on any link."""
+    own = {"type": "bridge", "bridge": "bridge", "isDefaultGateway": True, "ipMasq": True, "hairpinMode": True,
+           "ipam": {"type": "host-local", "subnet": subnet}}
+    plugins = [own, PORTMAP, {"type": "firewall"}]
+    return {"1-k8s.conflist": {"cniVersion": "0.4.0", "name": "bridge", "plugins": plugins}}
+
+
+# kubernetes/minikube with one node and its default runtime, Docker (defaultRuntime in cmd/minikube/cmd/start.go).
+# deploy/kicbase/entrypoint shares the node's mounts. Load balancers get no address without `minikube tunnel`.
+MINIKUBE = docker.as_runtime(Traits(
+    "minikube", proxy_mode="iptables", cni=Cni(_minikube_bridge), balancer=None,
+    # pkg/minikube/bootstrapper/kubeadm/kubeadm.go
+    identity=Identity(labels={"minikube.k8s.io/name": "minikube"}),
+    # pkg/storage/storage_provisioner.go
+    storage=Storage(is_host_path=True),
+    # addCoreDNSEntry in pkg/minikube/node/start.go
+    dns=Dns(corefile=COREFILE.replace("    forward", """\
+    hosts {
+       192.168.49.1 host.minikube.internal
+       fallthrough
+    }
+    forward"""))))
+
+# With the provisioner kubeadm (desktop/use-desktop/kubernetes.md in docker/docs); the other one makes a cluster of
+# kind. Its source is not public. The names of the system, the runtime and the storage class are those that kubectl
+# prints there. The CNI is the lab's usual one.
+DOCKER_DESKTOP = docker.as_runtime(Traits(
+    "docker-desktop", proxy_mode="iptables", pod_prefix="10.1", identity=Identity(system="Docker Desktop"),
+    storage=Storage("hostpath", is_host_path=True),
+    # docker/desktop-feedback#629 and istio/istio#54865
+    has_shared_mounts=False,
+    # docker/for-win#12296 and pulumi/docs#2965
+    balancer=Balancer(lambda service: Offer(is_on_localhost=True))))
 
 # rancher/rke2-docs: docs/reference/server_config.md (ServiceLB is off), docs/reference/cli_tools.md (containerd) and
 # docs/security/cis_self_assessment111.md (CoreDNS's name). rancher/rke2-charts: packages/rke2-canal.
@@ -151,5 +198,5 @@ CILIUM = Traits(
         manifest("v1", "ConfigMap", {"name": "cilium-config", "namespace": "kube-system"},
                  data={"cni-exclusive": "true", "ipam": "cluster-pool", "cluster-pool-ipv4-cidr": "10.0.0.0/8"})])
 
-PROFILES = {profile.name: profile
-            for profile in (KIND, K3S, RKE2, EKS, EKS_WITH_CONTROLLER, GKE, AKS, OPENSHIFT, TALOS, CILIUM)}
+PROFILES = {profile.name: profile for profile in (
+    KIND, K3S, K3D, MINIKUBE, DOCKER_DESKTOP, RKE2, EKS, EKS_WITH_CONTROLLER, GKE, AKS, OPENSHIFT, TALOS, CILIUM)}

@@ -17,6 +17,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 CACHE = ROOT / ".build" / "lab"
 
 KUBERNETES = "1.34.3"
+OLDEST_KUBERNETES = "1.30.3"
+"""Of the oldest minor version that Starling supports."""
 CLIENTS = [f"kubernetes-client={KUBERNETES}", "kubernetes-helm=4.2.0"]
 SERVERS = [f"kubernetes-server={KUBERNETES}", f"kubernetes-node={KUBERNETES}", "coredns=1.8.4"]
 DEBIAN = ["busybox-static", "containerd", "containernetworking-plugins", "docker-registry", "etcd-server", "runc"]
@@ -56,18 +58,29 @@ def clients() -> pathlib.Path:
     return _conda("clients", CLIENTS)
 
 
-def servers() -> pathlib.Path:
+def servers(version: str = KUBERNETES) -> pathlib.Path:
     """The folder of the control plane, the kubelet, kube-proxy and CoreDNS."""
-    return _conda("servers", SERVERS)
+    # With a dash before the version, `cached` would take the folder for an outdated one of "servers".
+    name = "servers" if version == KUBERNETES else f"servers.{version}"
+    return _conda(name, [package.replace(KUBERNETES, version) for package in SERVERS])
 
 
 def debian() -> pathlib.Path:
     """A folder with `bin` (etcd, containerd, runc, a registry, busybox) and `cni` (the standard plugins)."""
+    return _unpacked("debian", DEBIAN)
+
+
+def conntrack() -> pathlib.Path:
+    """The program. Its libraries are among those of iptables."""
+    return _unpacked("conntrack", ["conntrack"]) / "bin" / "conntrack"
+
+
+def _unpacked(name: str, packages: list[str]) -> pathlib.Path:
     def make(folder: pathlib.Path) -> None:
         work = folder / "work"
         for path in (work, folder / "bin", folder / "cni"):
             path.mkdir(parents=True)
-        run("apt-get", "-qq", "download", *DEBIAN, cwd=work, timeout=1800)
+        run("apt-get", "-qq", "download", *packages, cwd=work, timeout=1800)
         for package in work.glob("*.deb"):
             run("dpkg", "--extract", package, work)
         for source, target in {"bin": "bin", "usr/bin": "bin", "usr/sbin": "bin", "usr/lib/cni": "cni"}.items():
@@ -75,7 +88,7 @@ def debian() -> pathlib.Path:
                 if not program.is_symlink():
                     program.rename(folder / target / program.name)
         shutil.rmtree(work)
-    return cached("debian", DEBIAN, make)
+    return cached(name, packages, make)
 
 
 def build_starling(names: Sequence[str] = ("starling", "starling-node", "starling-cni")) -> None:

@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from .client import Client
+from .programs import KUBERNETES
 
 JSON = dict[str, Any]
 
@@ -93,6 +94,8 @@ class Storage:
     nodes: Sequence[int] = ()
     """The numbers of the nodes that have such disks; empty: all."""
     reclaim: str = "Delete"
+    is_host_path: bool = False
+    """A volume is a folder of root with the mode 777, and does not get the Pod's fsGroup."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -107,6 +110,8 @@ class Offer:
     """The Pods see its address instead of the client's."""
     ignored_ports: Sequence[tuple[str, int]] = ()
     """Protocols and ports that a load balancer with a host name does not serve."""
+    is_on_localhost: bool = False
+    """The Service shows the host name `localhost`, which leads no other cluster to it."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -165,8 +170,14 @@ class Traits:
     """Also the name of its context."""
     nodes: int = 1
     """The first one also runs the control plane. With 0 there is only that, and no Pod starts."""
+    kubernetes: str = KUBERNETES
+    """A version that conda-forge has."""
+    proxy_mode: str = "nftables"
+    """Of kube-proxy. The mode `iptables` needs that program on this machine."""
     pod_prefix: str = "10.244"
     """Node n has PREFIX.n.0/24. By default all clusters use the same ranges."""
+    is_dual_stack: bool = False
+    """Nodes, Pods and Services have IPv6 as their second family. Load balancers and NetworkPolicies know only IPv4."""
     cni: Cni = Cni()
     dns: Dns = Dns()
     storage: Storage | None = Storage()
@@ -180,6 +191,10 @@ class Traits:
     is_control_plane_tainted: bool = False
     read_only: Sequence[str] = ()
     """Folders of the nodes."""
+    has_shared_mounts: bool = True
+    """Without them, a container whose volume propagates mounts does not start."""
+    scripts: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """Further programs of the nodes by name, each as the text of a shell script."""
     runtime_socket: str = "/run/containerd/containerd.sock"
     runtime_programs: str = "/usr/local/bin"
     """The folder of `ctr`."""
