@@ -48,7 +48,7 @@ def build(out, architecture, version, maintainer, epoch):
                 "DEBIAN" if path.name in SCRIPTS else "usr/lib/systemd/system" if path.suffix == ".service"
                 else "usr/share/doc/starling")
             shutil.copy(path, root / folder)
-        size = sum(path.stat().st_size for path in root.rglob("*") if path.is_file()) // 1024
+        size = sum(path.lstat().st_size for path in root.rglob("*") if path.is_file()) // 1024
         (root / "DEBIAN/control").write_text(CONTROL.format(
             version=version, architecture=architecture, maintainer=maintainer, size=size,
             depends=depends(program), recommends=ipsec_mb.recommends()))
