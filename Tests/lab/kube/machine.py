@@ -46,7 +46,7 @@ def obstacle() -> str | None:
         return f"STARLING_LAB_DISKS: {DISKS} is not a folder"
     if shutil.disk_usage(DISKS).free < FREE_BYTES:
         found.append(f"{DISKS} has less than {FREE_BYTES >> 30} GiB free; STARLING_LAB_DISKS names another folder")
-    return "; ".join(found) or _failed_probe() or _failed_download()
+    return "; ".join(found) or failed_probe() or _failed_download()
 
 
 def require() -> None:
@@ -54,7 +54,8 @@ def require() -> None:
         raise LabError(f"this machine cannot run clusters: {reason}")
 
 
-def _failed_probe() -> str | None:
+def failed_probe() -> str | None:
+    """What the kernel lacks or forbids; None if it can run nodes."""
     for problem, script in PROBES.items():
         with tempfile.TemporaryDirectory(dir=DISKS) as folder:
             try:

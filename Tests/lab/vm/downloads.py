@@ -1,0 +1,64 @@
+"""The emulator and the guest's system. Both come from Debian, once, into the build folder."""
+
+import pathlib
+import platform
+import shutil
+from collections.abc import Sequence
+
+from ..kube import programs
+from ..kube.shell import run
+
+# With its modules and firmware, so that those of an installed qemu are never mixed in.
+EMULATOR = ["qemu-system-x86", "qemu-system-common", "qemu-system-data", "seabios"]
+SYSTEM = ["linux-image-amd64", "initramfs-tools", "systemd-sysv", "dbus", "udev", "netbase", "qemu-guest-agent"]
+DISK_SIZE = "4G"
+FILES = {
+    # Only the modules for the disk: the emulator is slow to unpack more (initramfs.conf(5), initramfs-tools(7)).
+    "etc/initramfs-tools/conf.d/guest": "MODULES=list\nRESUME=none\n",
+    "usr/share/initramfs-tools/modules.d/guest": "virtio_pci\nvirtio_blk\next4\n"}
+# mmdebstrap copies the first two from this machine.
+OWN_FILES = {"etc/hostname": "guest\n", "etc/resolv.conf": "", "etc/hosts": "127.0.0.1 localhost guest\n"}
+
+
+def emulator() -> pathlib.Path:
+    """A folder with the files of qemu, and with those of its dependencies that this machine lacks."""
+    def make(folder: pathlib.Path) -> None:
+        archives = folder / "archives"
+        (archives / "partial").mkdir(parents=True)
+        run("apt-get", "-qq", "-y", "install", "--download-only", "--reinstall", "--no-install-recommends",
+            "-o", f"Dir::Cache::archives={archives}", "-o", "Debug::NoLocking=1", "-o", "APT::Sandbox::User=root",
+            *EMULATOR, timeout=1800)
+        for package in archives.glob("*.deb"):
+            run("dpkg", "--extract", package, folder)
+        shutil.rmtree(archives)
+    return programs.cached("qemu", (_suite(), EMULATOR), make)
+
+
+def system(packages: Sequence[str]) -> pathlib.Path:
+    """A folder with `vmlinuz`, `initrd.img` and `disk`: this machine's release of Debian, with `packages`."""
+    def make(folder: pathlib.Path) -> None:
+        root = folder / "root"
+        _write(folder / "files", FILES)
+        # In its own namespace, no mount of a run that is killed stays below the build folder.
+        run("unshare", "--mount", "mmdebstrap", "--quiet", "--variant=apt", f"--include={','.join(included)}",
+            "--setup-hook=sync-in files /", _suite(), root, cwd=folder, timeout=1800)
+        _write(root, OWN_FILES)
+        for name in ("vmlinuz", "initrd.img"):
+            shutil.copy(next(root.glob(f"boot/{name}-*")), folder / name)
+        run("mkfs.ext4", "-q", "-d", root, folder / "disk", DISK_SIZE)
+        for work in (root, folder / "files"):
+            shutil.rmtree(work)
+    included = sorted({*SYSTEM, *packages})
+    # A package that is built here asks for at least this machine's C library.
+    libc = run("dpkg-query", "--show", "--showformat=${Version}", "libc6")
+    return programs.cached("guest", (_suite(), libc, included, FILES, OWN_FILES, DISK_SIZE), make)
+
+
+def _suite() -> str:
+    return platform.freedesktop_os_release()["VERSION_CODENAME"]
+
+
+def _write(root: pathlib.Path, files: dict[str, str]) -> None:
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(text)
