@@ -10,17 +10,27 @@ public enum ImageLoaderPod {
   /// The starts of the names of operating systems on which `command` cannot run.
   static let systemsWithoutShell = ["Talos", "Bottlerocket"]
 
-  /// Reads one archive from standard input. RKE2's paths are from the page "CLI Tools" of rancher/rke2-docs.
-  public static let command = [
-    "chroot", "/host", "sh", "-c",
-    """
-    if [ -x /var/lib/rancher/rke2/bin/ctr ] && [ -S /run/k3s/containerd/containerd.sock ]; then
-      exec /var/lib/rancher/rke2/bin/ctr --address /run/k3s/containerd/containerd.sock -n k8s.io images import -
+  /// RKE2's paths are from the page "CLI Tools" of rancher/rke2-docs. `k3s ctr` fails in the image of k3s, which k3d runs:
+  /// there ctr also gets the word `ctr` as an argument (cmd/server/main.go and pkg/ctr/main.go in k3s-io/k3s).
+  private static let importWithoutDocker = """
+    k3s=/run/k3s/containerd/containerd.sock
+    if [ -S $k3s ] && [ -x /var/lib/rancher/rke2/bin/ctr ]; then
+      exec /var/lib/rancher/rke2/bin/ctr --address $k3s -n k8s.io images import -
+    elif [ -S $k3s ] && command -v ctr >/dev/null; then exec ctr --address $k3s -n k8s.io images import -
     elif command -v k3s >/dev/null; then exec k3s ctr -n k8s.io images import -
     elif [ -S /run/crio/crio.sock ]; then exec podman load
     else exec ctr -n k8s.io images import -; fi
-    """,
-  ]
+    """
+
+  /// Returns the command that reads one archive from standard input, in the Pod of a Node.
+  public static func command(on node: KubernetesObject) -> [String] {
+    // Docker keeps its own images, so minikube also loads them this way (pkg/minikube/cruntime/docker.go).
+    let runtime = node.status.at("nodeInfo", "containerRuntimeVersion")?.string ?? ""
+    let script = runtime.hasPrefix("docker://") ? "exec docker load" : importWithoutDocker
+    // The sender learns of a failure only when all of its input was read.
+    let whole = "(\(script)) || { status=$?; cat >/dev/null; exit $status; }"
+    return ["chroot", "/host", "sh", "-c", whole]
+  }
 
   /// Returns the Pod for a Node; `nil` if the node lists no image.
   public static func pod(on node: KubernetesObject) -> InstallObject? {

@@ -39,7 +39,7 @@ struct ReleaseFolder: Sendable {
         // An interrupted run can leave a Pod that has ended.
         try await client.delete(.pods, pod.id.key)
         do {
-          try await load(with: pod, on: node.name, client)
+          try await load(with: pod, on: node, client)
         } catch {
           _ = try? await client.delete(.pods, pod.id.key)
           throw error
@@ -50,21 +50,22 @@ struct ReleaseFolder: Sendable {
     }
   }
 
-  private func load(with pod: InstallObject, on node: String, _ client: ClusterClient) async throws
-  {
+  private func load(
+    with pod: InstallObject, on node: KubernetesObject, _ client: ClusterClient
+  ) async throws {
     try await client.applyPods([pod])
     let started = try await client.wait(.seconds(60)) { () async throws -> KubernetesObject? in
       try await client.get(.pods, pod.id.key).flatMap { $0.status["phase"] == "Pending" ? nil : $0 }
     }
     guard started?.status["phase"] == "Running" else {
-      throw failure(client, node, "the Pod \(pod.id.key) does not start")
+      throw failure(client, node.name, "the Pod \(pod.id.key) does not start")
     }
     for archive in archives {
       let done = try await client.pods.run(
-        ImageLoaderPod.command, in: pod.id.key, container: ImageLoaderPod.container, input: archive,
-        timeout: .seconds(600))
+        ImageLoaderPod.command(on: node), in: pod.id.key, container: ImageLoaderPod.container,
+        input: archive, timeout: .seconds(600))
       guard done.exitCode == 0 else {
-        throw failure(client, node, done.errors.printable(limit: 300))
+        throw failure(client, node.name, done.errors.printable(limit: 300))
       }
     }
   }
