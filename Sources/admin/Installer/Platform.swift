@@ -12,8 +12,23 @@ public enum Platform: String, CaseIterable, Hashable, Sendable, CustomStringConv
   case aks = "AKS"
   case openShift = "OpenShift"
   case talos = "Talos"
+  case minikube
+  /// With its provisioner kubeadm, whose node is Docker Desktop's VM. The other provisioner makes a cluster of `kind`.
+  case dockerDesktop = "Docker Desktop"
 
   public var description: String { rawValue }
+
+  /// The reason why node agents cannot start on this platform, although its API server admits them.
+  public var obstacleOfNodes: String? {
+    // docker/desktop-feedback#629 and istio/istio#54865. The agent mounts /run/netns with propagation.
+    self == .dockerDesktop ? "/run is not a shared mount in Docker Desktop's VM" : nil
+  }
+
+  /// Whether its load balancers have the address `localhost`, which leads no other cluster to them.
+  public var balancesOnLocalhost: Bool {
+    // docker/for-win#12296.
+    self == .dockerDesktop
+  }
 
   /// Returns the platform that a cluster's version, types and nodes show.
   init(_ facts: ClusterFacts) {
@@ -55,6 +70,8 @@ public enum Platform: String, CaseIterable, Hashable, Sendable, CustomStringConv
     Mark(platform: .k3s, version: "+k3s", key: "k3s.io/", prefix: "k3s://"),
     Mark(platform: .talos, key: "talos.dev/", prefix: "Talos"),
     Mark(platform: .kind, prefix: "kind://"),
+    Mark(platform: .minikube, key: "minikube.k8s.io/"),
+    Mark(platform: .dockerDesktop, prefix: "Docker Desktop"),
     Mark(platform: .eks, version: "-eks-", key: "eks.amazonaws.com/"),
     Mark(platform: .gke, version: "-gke.", key: "cloud.google.com/gke-"),
     Mark(platform: .aks, key: "kubernetes.azure.com/"),
