@@ -7,24 +7,21 @@ import subprocess
 
 import pytest
 
-from lab import clusters, footprint, installed, isolation
+from lab import clusters, guides, installed, isolation
 from lab.clusters import eventually
 from lab.installed import HOME, NAMESPACE
 from lab.kube import network
-from lab.kube.client import Client
+from lab.kube.leftovers import traces, wait_until_as_before
 from lab.kube.manifests import custom_type, manifest
-from lab.kube.platforms import EKS, GKE, K3S, OPENSHIFT, PROFILES, RKE2, TALOS
+from lab.kube.platforms import EKS, GKE, K3D, K3S, MINIKUBE, OPENSHIFT, PROFILES, RKE2, TALOS
 from lab.kube.traits import Balancer, Refusal, Traits
 from lab.shared_install import output
-from lab.traces import AGENT_FOLDERS, OF_KUBERNETES
 from lab.workloads import CLIENTS, PEERS, SERVERS, Workloads
 
 PLAIN = Traits("plain")
 WAIT_SECONDS = 300
 GET = ("import socket, sys; s = socket.create_connection((sys.argv[1].encode(), 80), 5); "
        "s.sendall(b'GET / HTTP/1.0\\r\\n\\r\\n'); print(s.makefile().read())")
-# Events stay for an hour, and the last two only repeat what other objects say.
-IGNORED_KINDS = {"Event", "ComponentStatus", "IPAddress"}
 
 
 def starling(*words):
@@ -41,35 +38,6 @@ def install(*contexts, flags=()):
 
 def get(cluster, *words):
     return json.loads(cluster.kubectl("get", *words, "-o", "json"))
-
-
-def everything(cluster):
-    """Yields each object with its kind. kubectl would throttle that many requests."""
-    client = Client(cluster.access)
-    groups = [f"apis/{group['preferredVersion']['groupVersion']}" for group in client.call("GET", "apis")["groups"]]
-    for group in ["api/v1", *groups]:
-        for resource in client.call("GET", group)["resources"]:
-            if "list" in resource["verbs"] and resource["kind"] not in IGNORED_KINDS:
-                yield from ((resource["kind"], one) for one in client.items(f"{group}/{resource['name']}"))
-
-
-def traces(cluster):
-    """The objects that mention Starling, the configuration of the cluster's DNS, and the nodes' files and networks."""
-    found = {}
-    for kind, one in everything(cluster):
-        metadata = one["metadata"]
-        metadata.pop("managedFields", None)
-        key = (kind, metadata.get("namespace"), metadata["name"])
-        if kind == "ConfigMap" and "dns" in metadata["name"]:
-            found[key] = one.get("data") or {}
-        # A Node lists its images, and the lab's own names contain Starling's.
-        elif NAMESPACE not in key and "starling" in json.dumps(one | {"status": None}).replace("lab.starling.dev", ""):
-            found[key] = None
-    for node in cluster.nodes:
-        folders = (cluster.traits.cni.configuration, cluster.traits.cni.plugins, *AGENT_FOLDERS)
-        taken = footprint.take(lambda command, node=node: node.run("sh", "-c", command), folders)
-        found |= {(node.name, name): content for name, content in taken.items() if not OF_KUBERNETES.search(name)}
-    return found
 
 
 def assert_requests_arrive(lab):
@@ -113,6 +81,9 @@ CHOICES = {
     "plain": {*CLOUD, "volumes", "DNS coredns"},
     "kind": {"volumes", "DNS coredns"},
     "k3s": {"balanced peers", "volumes", "DNS coredns-custom"},
+    "k3d": {"balanced peers", "volumes", "DNS coredns-custom"},
+    "minikube": {"volumes", "DNS coredns"},
+    "docker-desktop": {"no agents", "volumes", "DNS coredns"},
     "rke2": {"DNS coredns"},
     "eks": {*CLOUD, "TCP only", "DNS coredns"},
     "eks-controller": {*CLOUD, "TCP only", "DNS coredns"},
@@ -129,8 +100,8 @@ def beside_plain(*profiles):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("described", [
-    beside_plain(GKE, K3S),
-    *(beside_plain(one) for one in PROFILES.values() if one not in (GKE, K3S)),
+    beside_plain(GKE, K3S), beside_plain(K3D, MINIKUBE),
+    *(beside_plain(one) for one in PROFILES.values() if one not in (GKE, K3S, K3D, MINIKUBE)),
     # Neither reaches a node of the other, and no third cluster could relay.
     pytest.param([EKS, GKE], id="two-private-clouds")])
 def test_install_request_doctor_uninstall(start_lab, described):
@@ -149,17 +120,6 @@ def test_install_request_doctor_uninstall(start_lab, described):
         lab.clusters[name].kubectl("-n", NAMESPACE, "delete", "serviceexports", "--all")
         assert starling("uninstall", "--context", name, "--yes")[0] == 0
         wait_until_as_before(lab.clusters[name], before[name])
-
-
-def wait_until_as_before(cluster, before):
-    """Controllers need a moment for what they derived from Starling's objects, such as volumes and a Corefile."""
-    def is_as_before():
-        now = traces(cluster)
-        if changed := {key: now.get(key) for key in now.keys() | before.keys()
-                       if now.get(key, "absent") != before.get(key, "absent")}:
-            raise ValueError(changed)
-        return True
-    eventually(is_as_before, 120, f"{cluster.name} is as before", 2)
 
 
 def pod_policy(expression, message):
@@ -238,6 +198,22 @@ def test_images_from_a_folder_reach_rke2_and_not_talos(start_lab):
     status, said = starling("install", "--context=talos", "--from", str(folder))
     assert status == 1 and "no shell" in said and "--registry" in said
     assert starling("install", "--context=rke2", "--from", str(folder))[0] == 0
+
+
+@pytest.mark.slow
+def test_the_page_for_laptops_with_images_from_a_folder(start_lab):
+    lab = start_lab(K3D, MINIKUBE)
+    environment = dict(os.environ, EU=K3D.name, US=MINIKUBE.name, IMAGES=str(lab.archives))
+    print(guides.run("set -v\n" + guides.script("docs/how-to/laptop.md"), environment, timeout=1200))
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(400)
+def test_an_import_that_fails_before_it_has_read_the_archive_shows_its_error(start_lab):
+    """The time limit is below the 600 s that an import may take."""
+    full = dataclasses.replace(MINIKUBE, scripts={"docker": "echo no space left on device >&2; exit 1"})
+    status, said = starling("install", "--context=minikube", "--from", str(start_lab(full).archives))
+    assert status == 1 and "no space left on device" in said
 
 
 @pytest.mark.slow
