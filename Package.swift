@@ -329,7 +329,8 @@ let package = Package(
       dependencies: [
         "Admin", "API", "Base", "CLinux", "Daemon", "Inspection", "Feeds", "Host", "Identity",
         "Installer",
-        "InstallerIO", "PeerIO", "POSIX", "Replication", "Slices", "Sockets", "Tunnel", "TunnelIO",
+        "InstallerIO", "Operator", "PeerIO", "POSIX", "Replication", "Slices", "Sockets", "Tunnel",
+        "TunnelIO",
         "Wire",
         .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "Logging", package: "swift-log"),
@@ -396,6 +397,7 @@ let package = Package(
         "Slices", "Tunnel",
       ]),
     tests("Installer", ["Base", "Kubernetes", "Operator", "Slices"]),
+    tests("InstallerIO", ["Base", "Installer", "Kubernetes"]),
     tests("Diagnosis", ["Base", "Kubernetes", "Operator", "Replication", "Slices", "Tunnel"]),
     tests("Standalone", ["Base", "Controller", "Netlink", "Replication", "Slices"]),
     tests("Nodes", ["Base", "Kubernetes", "Netlink"]),

@@ -8,7 +8,7 @@ import pytest
 from lab import installed
 from lab.clusters import eventually
 from lab.installed import HOME, NAMESPACE
-from lab.shared_install import answer, members, pods
+from lab.shared_install import answer, members, output, pods
 from lab.workloads import PEERS, Workloads
 
 
@@ -35,6 +35,11 @@ def test_the_installer_adapted_to_each_cluster(lab, pair):
     assert options[0]["STARLING_ADVERTISE"] == f"{balanced}:7946"
     assert options[1]["STARLING_ADVERTISE"].startswith(f"{us.nodes[0].address}:3")
     assert "cni0" in eu.nodes[0].run("ip", "link") and "cni0" not in us.nodes[0].run("ip", "link")
+
+
+def test_a_second_install_plans_nothing(pair):
+    shown = output("install", "--plan", *(f"--context={context}" for context in pair))
+    assert shown.splitlines() == [f"{context}: nothing to change" for context in pair]
 
 
 def test_a_cluster_has_a_peer_on_each_of_two_nodes(lab, pair):

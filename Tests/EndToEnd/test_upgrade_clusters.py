@@ -4,6 +4,7 @@ STARLING_OLD_BIN names the folders of older releases' programs. Those that have 
 Each release uses its default tag, in one registry.
 """
 
+import contextlib
 import json
 import os
 import pathlib
@@ -11,7 +12,7 @@ import subprocess
 
 import pytest
 
-from lab import advice, built_images, installed
+from lab import advice, built_images, edits, installed
 from lab.clusters import binaries, eventually
 from lab.installed import HOME
 from lab.kube.traits import Traits
@@ -44,6 +45,8 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
     registry = os.environ["STARLING_TEST_REGISTRY"]
     subprocess.run([old / "starling", "install", *both, "--registry", registry], check=True)
     installed.deploy(bare)
+    edits.make(bare[0])
+    edited = edits.read(bare[0])
     node = lab.clusters["eu"].nodes[0]
 
     def has_plugin():
@@ -68,7 +71,12 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
     assert f"starling upgrade --context {bare[0]}" in advice.starling("install", *both, status=1)
 
     for step, peers, runs in (([], 2, newer), (["--rollback"], older_peers, older), ([], 2, newer)):
-        assert installed.starling("upgrade", "--context", bare[0], *step) == 0
+        # A release with one peer has no standby name server of its own.
+        with installed.Load(bare, f"to {runs}") if older_peers == 2 else contextlib.nullcontext() as load:
+            assert installed.starling("upgrade", "--context", bare[0], *step) == 0
+        if load:
+            load.assert_no_loss()
+        assert edits.read(bare[0]) == edited
         installed.deploy(bare)
         assert len(Workloads(eu).pods(PEERS)) == len(Workloads(eu).ready(PEERS)) == peers
         eventually(lambda peers=peers: members() == ["alive"] * peers, 60, f"the older cluster sees {peers} peers", 1)

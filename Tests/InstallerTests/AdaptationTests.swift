@@ -21,15 +21,16 @@ import Testing
   private static let denial =
     "pods is forbidden: ValidatingAdmissionPolicy 'p' with binding 'b' denied request: no"
 
-  private let set: ManifestSet
+  private let set: Release
 
   init() throws {
     let images = ["starling", "starling-node"].map { name -> JSON in
       ["name": .string(name), "newTag": "1"]
     }
-    set = try ManifestSet(
+    let manifests = try ManifestSet(
       kustomization: ["resources": ["all"], "images": .array(images)],
-      files: ["all": try JSON(parsing: Self.documents).array ?? []], images: .init())
+      files: ["all": try JSON(parsing: Self.documents).array ?? []])
+    set = Release(version: "1", objects: manifests.objects)
   }
 
   /// Returns the survey of a cluster whose admission is `admit`.
@@ -59,9 +60,10 @@ import Testing
   private func adapted(_ survey: ClusterSurvey, _ choices: PlatformChoices = .init())
     -> [KubernetesObject]
   {
-    var set = set
-    set.adapt(to: survey, choices: choices)
-    return set.objects.map(\.object)
+    var flags = InstallChoices()
+    flags.platform = choices
+    return set.render(survey.settings(flags, of: set)).filter { $0.type != .configMaps }.map(
+      \.object)
   }
 
   private func expressions(_ policy: KubernetesObject) -> [String] {

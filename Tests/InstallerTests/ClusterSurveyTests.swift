@@ -163,10 +163,12 @@ import Testing
   }
 
   @Test func optionsAreThoseOfThePeer() throws {
-    let options = ClusterSurvey(try Self.good).options(
-      cluster: "eu", addresses: ["203.0.113.1:7946"], dns: nil)
+    var choices = InstallChoices()
+    (choices.cluster, choices.addresses) = ("eu", ["203.0.113.1:7946"])
+    let settings = ClusterSurvey(try Self.good).settings(
+      choices, of: Release(version: "1", objects: []))
     #expect(
-      options.object.json["data"]?.texts == [
+      settings.options == [
         "STARLING_CLUSTER": "eu", "STARLING_ADVERTISE": "203.0.113.1:7946",
         "STARLING_KUBERNETES_DNS_ADAPTER": "coredns", "STARLING_RANGES_PODS": "10.244.0.0/16",
         "STARLING_RANGES_SERVICES": "10.96.0.0/16", "STARLING_RANGES_NODES": "172.30.0.0/24",

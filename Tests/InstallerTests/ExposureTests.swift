@@ -1,10 +1,13 @@
 import Base
-import Installer
 import Kubernetes
 import Testing
 
+@testable import Installer
+
 @Suite struct ExposureTests {
   private typealias Fixtures = ServiceFixtures
+  private static let release = Release(
+    version: "1", objects: [InstallObject(.services, Fixtures.manifest)])
   private static let aws = "service.beta.kubernetes.io/aws-load-balancer-"
 
   /// - Parameter installed: the Services of an install that has ended.
@@ -29,11 +32,15 @@ import Testing
   }
 
   private func peers(_ exposure: Exposure) throws -> KubernetesObject {
-    var set = try ManifestSet(
-      kustomization: ["resources": ["peer"]], files: ["peer": [Fixtures.manifest.json]],
-      images: .init())
-    exposure.adapt(&set)
-    return set.objects[0].object
+    var settings = InstallSettings()
+    settings.peerService = exposure.peerService(at: [])
+    return Self.release.render(settings)[0].object
+  }
+
+  private func gateways(_ exposure: Exposure) -> KubernetesObject {
+    var settings = InstallSettings()
+    settings.gatewayService = exposure.gatewayService
+    return Self.release.render(settings)[1].object
   }
 
   @Test(arguments: ["", "kind://docker/kind/n1", "k3s://n1", "azure:///subscriptions/s"])
@@ -50,7 +57,7 @@ import Testing
 
   @Test func bothControllersOfAWSMakePublicLoadBalancers() throws {
     let plan = exposure(try cluster("aws:///zone/i-1"))
-    let (service, gateways) = (try peers(plan), plan.gatewayService.object)
+    let (service, gateways) = (try peers(plan), self.gateways(plan))
     #expect(Fixtures.protocols(service) == ["TCP"])
     for annotations in [service.annotations, gateways.annotations] {
       #expect(annotations[Self.aws + "type"] == "nlb")
@@ -63,7 +70,7 @@ import Testing
   @Test(arguments: ["scheme=internal", "internal=true"])
   func eitherAnnotationKeepsBothControllersPrivate(_ edit: String) throws {
     let plan = exposure(try cluster("aws:///zone/i-1"), annotating: [Self.aws + edit])
-    for service in [try peers(plan), plan.gatewayService.object] {
+    for service in [try peers(plan), self.gateways(plan)] {
       #expect(service.annotations[Self.aws + "scheme"] == "internal")
       #expect(service.annotations[Self.aws + "internal"] == "true")
     }
@@ -86,11 +93,11 @@ import Testing
     }
     var live = Fixtures.live(try peers(first), at: "203.0.113.1")
     live.json["metadata"]?["annotations"]?["of-a-controller"] = "x"
-    let facts = try cluster(installed: live, Fixtures.live(first.gatewayService.object))
+    let facts = try cluster(installed: live, Fixtures.live(self.gateways(first)))
     let again = try peers(exposure(facts))
     #expect(again.annotations == ["a": "1", "b": "2"] && again.spec == live.spec)
-    #expect(exposure(facts).gatewayService == first.gatewayService)
-    #expect(first.gatewayService.object.annotations == ["a": "1", "c": "3"])
+    #expect(self.gateways(exposure(facts)) == self.gateways(first))
+    #expect(self.gateways(first).annotations == ["a": "1", "c": "3"])
 
     let changed = try peers(exposure(facts, annotating: ["a-"]) { $0.protocols = .both })
     #expect(changed.annotations == ["b": "2"])
@@ -112,11 +119,12 @@ import Testing
   @Test func aRollbackKeepsThePeersService() throws {
     let first = exposure(try cluster("aws:///zone/i-1")) { $0.loadBalancerClass = "example.org/lb" }
     let applied = try peers(first)
-    let running = Revision(live: [InstallObject(.services, Fixtures.live(applied))])
+    let facts = try cluster("aws:///zone/i-1", installed: Fixtures.live(applied))
     var release = Fixtures.manifest
     release.json["spec"]?["selector"] = ["app": "another release"]
-    let other = Revision([InstallObject(.services, release)])
-    let service = other.keepingExposure(of: running).objects[0].object
+    release.setAnnotations(["removed-since": "1"])
+    let saved = Release(Revision([InstallObject(.services, release)]), beside: Self.release)
+    let service = saved.render(InstallSettings(adopting: facts))[0].object
     #expect(service.annotations == applied.annotations && Fixtures.protocols(service) == ["TCP"])
     #expect(service.spec["loadBalancerClass"] == "example.org/lb")
     #expect(service.spec["selector"] == release.spec["selector"])
@@ -159,7 +167,7 @@ import Testing
     #expect(!new.balancesGateways(peers: Fixtures.live(at: "172.30.0.2")))
     #expect(!exposure(try cluster(installed: real)).balancesGateways(peers: real))
 
-    let shared = try cluster(installed: real, new.gatewayService.object)
+    let shared = try cluster(installed: real, self.gateways(new))
     #expect(exposure(shared).balancesGateways(peers: real))
     #expect(!exposure(shared) { $0.gatewayType = .nodePort }.balancesGateways(peers: real))
     #expect(
@@ -177,7 +185,7 @@ import Testing
   }
 
   @Test func eachGatewayHasItsOwnPortOfTheSharedService() throws {
-    let service = exposure(try cluster()).gatewayService.object
+    let service = self.gateways(exposure(try cluster()))
     let ports = try #require(service.spec["ports"]?.array)
     #expect(ports.count == 8 && service.spec["externalTrafficPolicy"] == "Cluster")
     #expect(

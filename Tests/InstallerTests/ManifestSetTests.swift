@@ -1,7 +1,8 @@
 import Base
-import Installer
 import Kubernetes
 import Testing
+
+@testable import Installer
 
 @Suite struct ManifestSetTests {
   /// As kustomize reads it.
@@ -29,26 +30,24 @@ import Testing
      "metadata": {"name": "gateways"}, "spec": {"variables": [{"name": "image", "expression": "'starling'"}]}}
     """
 
-  private func make(
-    _ images: ManifestSet.Images = .init(), kustomization: String = kustomization
-  ) throws -> ManifestSet {
+  private func make(kustomization: String = kustomization) throws -> ManifestSet {
     try ManifestSet(
       kustomization: try JSON(parsing: kustomization),
       files: [
         "peer.yaml": [try JSON(parsing: Self.peer)],
         "policy.yaml": [try JSON(parsing: Self.policy)],
-      ], images: images)
+      ])
+  }
+
+  private func render(_ change: (inout InstallSettings) -> Void) throws -> [InstallObject] {
+    var settings = InstallSettings()
+    change(&settings)
+    return Release(version: "1.0", objects: try make().objects).render(settings)
   }
 
   @Test func anImageStandsEverywhereItIsNamed() throws {
-    for (images, name) in [
-      (ManifestSet.Images(), "starling:1.0"),
-      (
-        .init(registry: "registry.example.org:5000/team", tag: "2"),
-        "registry.example.org:5000/team/starling:2"
-      ),
-    ] {
-      let objects = try make(images).objects
+    for name in ["starling:1.0", "registry.example.org:5000/team/starling:2"] {
+      let objects = try render { $0.images = ImageNames(peer: name, node: "other") }
       let container = objects[0].object.spec.at("template", "spec", "containers")?.array?[0]
       #expect(container?["image"] == .string(name))
       #expect(container?["env"]?.array?[0]["value"] == .string(name))
@@ -65,18 +64,16 @@ import Testing
   }
 
   @Test func anEmptyDirReplacesTheClaim() throws {
-    var set = try make()
-    set.removeVolumes()
-    let spec = set.objects[0].object.spec
+    let objects = try render { $0.storage = .volume(Release.emptyVolume) }
+    let spec = objects[0].object.spec
     #expect(spec["volumeClaimTemplates"] == nil)
     #expect(spec.at("template", "spec", "volumes") == [["name": "data", "emptyDir": .empty]])
-    #expect(set.objects[1] == (try make().objects[1]))
+    #expect(objects[1] == (try make().objects[1]))
   }
 
   @Test func aStorageClassReachesTheClaim() throws {
-    var set = try make()
-    set.setStorageClass("fast")
-    let claim = set.objects[0].object.spec["volumeClaimTemplates"]?.array?[0]
+    let objects = try render { $0.storage = .newClaim(className: "fast") }
+    let claim = objects[0].object.spec["volumeClaimTemplates"]?.array?[0]
     #expect(claim?.at("spec", "storageClassName") == "fast")
     #expect(claim?.at("spec", "accessModes") == ["ReadWriteOnce"])
   }

@@ -52,19 +52,4 @@ import Testing
     #expect(moved.fixed(given: ["a.example.org:1"]) == ["a.example.org:1"])
     #expect(try addresses().fixed(given: []) == nil)
   }
-
-  @Test func aNewAddressRestartsOnlyPeersThatDoNotFollow() throws {
-    func options(_ address: String) -> InstallObject {
-      let data = JSON.texts(["STARLING_ADVERTISE": address])
-      return InstallObject(.configMaps, KubernetesObject(.configMaps, PeerSet.key, ["data": data]))
-    }
-    let (fixed, follows) = (
-      try addresses(earlier: "a:1"), try addresses(earlier: "a:1", Self.following)
-    )
-    #expect(!fixed.needRestart(for: options("a:1")))
-    #expect(fixed.needRestart(for: options("b:1")))
-    #expect(fixed.needRestart(for: PeerAddresses.following(options("a:1"))))
-    #expect(!follows.needRestart(for: PeerAddresses.following(options("b:1"))))
-    #expect(follows.needRestart(for: options("a:1")))
-  }
 }

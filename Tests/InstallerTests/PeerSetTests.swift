@@ -1,7 +1,8 @@
 import Base
-import Installer
 import Kubernetes
 import Testing
+
+@testable import Installer
 
 @Suite struct PeerSetTests {
   private static let claim: JSON = ["metadata": ["name": "data"]]
@@ -69,21 +70,23 @@ import Testing
   }
 
   @Test func theServiceKeepsItsPolicyAndAManualSelector() {
-    let running = Revision([InstallObject(.services, service(Self.onePod, policy: "Cluster"))])
-    let next = Revision([InstallObject(.services, service(Self.allPods))])
-    #expect(next.keepingSettings(of: running, hasOwnAddresses: true) == running)
-    #expect(
-      next.keepingSettings(of: running).objects[0].object
-        == service(Self.allPods, policy: "Cluster"))
+    let release = Release(version: "1", objects: [InstallObject(.services, service(Self.allPods))])
+    for (replicas, selector): (JSON, JSON) in [(2, Self.onePod), (1, Self.allPods)] {
+      var facts = ClusterFacts()
+      (facts.statefulSet, facts.services) = (
+        peers(replicas: replicas), [service(Self.onePod, policy: "Cluster")]
+      )
+      let spec = release.render(InstallSettings(adopting: facts))[0].object.spec
+      #expect(spec["selector"] == selector && spec["externalTrafficPolicy"] == "Cluster")
+    }
   }
 
   @Test func anEmptyDirStays() {
     let volumes: JSON = [["name": "data", "emptyDir": ["sizeLimit": "2Gi"]]]
-    let running = Revision([
-      InstallObject(.statefulSets, peers(pod: ["volumes": volumes], claims: nil))
-    ])
-    let next = Revision([InstallObject(.statefulSets, peers())])
-    #expect(next.keepingSettings(of: running) == running)
+    var facts = ClusterFacts()
+    facts.statefulSet = peers(pod: ["volumes": volumes], claims: nil)
+    let release = Release(version: "1", objects: [InstallObject(.statefulSets, peers())])
+    #expect(release.render(InstallSettings(adopting: facts))[0].object == facts.statefulSet)
   }
 
   @Test func volumesNeedAClassAndAreDecidedOnce() throws {

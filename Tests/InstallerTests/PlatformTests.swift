@@ -17,8 +17,9 @@ extension ClusterSurvey {
   }
 
   func options(_ change: (inout PlatformChoices) -> Void = { _ in }) -> [String: String] {
-    options(cluster: "eu", addresses: [], dns: nil, choices: PlatformChoices(change)).object
-      .json["data"]?.texts ?? [:]
+    var choices = InstallChoices()
+    (choices.cluster, choices.platform) = ("eu", PlatformChoices(change))
+    return settings(choices, of: Release(version: "1", objects: [])).options
   }
 }
 

@@ -5,14 +5,13 @@ import Operator
 import Testing
 
 @Suite struct UpgradeTests {
-  private func peers(_ image: String, memory: JSON = "512Mi", claim: JSON = "fast") -> InstallObject
-  {
+  private func peers(_ image: String) -> InstallObject {
     let container: JSON = [
-      "name": "peer", "image": .string(image), "resources": ["limits": ["memory": memory]],
+      "name": "peer", "image": .string(image), "resources": ["limits": ["memory": "512Mi"]],
     ]
     let spec: JSON = [
       "replicas": 2, "template": ["spec": ["containers": [container]]],
-      "volumeClaimTemplates": [["spec": ["storageClassName": claim]]],
+      "volumeClaimTemplates": [["spec": ["storageClassName": "fast"]]],
     ]
     var object = KubernetesObject(
       .statefulSets, ObjectKey(namespace: "n", name: "starling"), ["spec": spec])
@@ -35,7 +34,7 @@ import Testing
     #expect(read.objects.map(\.type) == [.statefulSets])
     #expect(read.objects[0].object.spec["replicas"] == nil)
     #expect(read.objects[0].object.resourceVersion.isEmpty)
-    #expect(read.registry == "r.example:5000/team")
+    #expect(read.image == "r.example:5000/team/starling:1")
     #expect(Revision(saved: keys) == nil)
   }
 
@@ -47,12 +46,6 @@ import Testing
     #expect(!Revision([peers("starling:1")]).sharesAddress)
     let read = try #require(Revision(saved: Revision([names, peers("starling:2")]).saved.object))
     #expect(read.sharesAddress && !read.isMixed && read.image == "starling:2")
-  }
-
-  @Test func volumesAndResourcesStay() {
-    let running = Revision([peers("starling:1", memory: "2Gi", claim: "slow")])
-    let next = Revision([peers("starling:2")]).keepingSettings(of: running)
-    #expect(next == Revision([peers("starling:2", memory: "2Gi", claim: "slow")]))
   }
 
   @Test func aStatusOfTheOldTemplateIsNotARollout() {

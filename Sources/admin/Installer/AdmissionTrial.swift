@@ -42,10 +42,10 @@ public struct AdmissionTrial: Hashable, Sendable {
   ///
   /// - Parameter loads: whether images are imported on the nodes.
   public static func all(
-    of set: ManifestSet, in namespace: String, _ survey: ClusterSurvey, loads: Bool = false
+    of release: Release, in namespace: String, _ survey: ClusterSurvey, loads: Bool = false
   ) -> [AdmissionTrial] {
     func first(_ type: ResourceType) -> KubernetesObject? {
-      set.objects.first { $0.type == type }?.object
+      release.objects.first { $0.type == type }?.object
     }
     var workloads: [(Part, InstallObject)] = []
     for (part, type): (Part, ResourceType) in [

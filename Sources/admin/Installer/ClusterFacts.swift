@@ -44,8 +44,50 @@ public struct ClusterFacts: Hashable, Sendable {
   public var policies: [KubernetesObject] = []
   /// The rights that the user lacks: `create clusterroles`.
   public var missingRights: [String] = []
+  /// The objects of `Release.ids` that exist.
+  public private(set) var objects: [InstallObject] = []
+  /// The release that the last upgrade replaced.
+  public var saved: Revision?
+  /// The Deployments of the gateways.
+  public var gateways: [KubernetesObject] = []
+  /// Those of the peers' namespace.
+  public var networkPolicies: [KubernetesObject] = []
+  /// Whether a rollout has left its name server.
+  public var hasStandby = false
+  /// The ServiceImports of all namespaces.
+  public var imports: [KubernetesObject] = []
+  /// The Deployments of all namespaces; read only for an uninstall and a rollback.
+  public var deployments: [KubernetesObject] = []
+  /// The version of a peer that answers.
+  public var peerRelease: String?
+  /// Whether the cluster has the key of a peer that has joined.
+  public var isMember = false
 
   public init() {}
+
+  /// Sets `objects`, and the facts that follow from them.
+  public mutating func setObjects(_ live: [InstallObject]) {
+    objects = live
+    namespace = live.first { $0.type == .namespaces }?.object
+    binding = object(InstallSettings.binding)?.object
+    statefulSet = object(Release.peers)?.object
+    agents = object(Release.agents)?.object
+    policies = live.filter { $0.type == .admissionPolicies }.map(\.object)
+    options =
+      object(InstallSettings.optionsMap).map { $0.object.json["data"]?.texts ?? [:] }
+      ?? InstallSettings(storedOn: binding)?.options ?? [:]
+    let exposed = [Release.peerService, Release.gatewayService]
+    services.removeAll { exposed.contains(ObjectID(.services, $0.key)) }
+    services += exposed.compactMap { object($0)?.object }
+  }
+
+  public func object(_ id: ObjectID) -> InstallObject? { objects.first { $0.id == id } }
+
+  /// Returns an option of the installed peers. The chart sets options in their environment.
+  func option(_ name: String) -> String? {
+    let environment = statefulSet?.containers.first?["env"]?.array ?? []
+    return environment.first { $0["name"] == .string(name) }?["value"]?.string ?? options[name]
+  }
 }
 
 /// A problem that has to be put right before a cluster can take part.

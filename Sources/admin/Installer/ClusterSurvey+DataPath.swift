@@ -12,18 +12,14 @@ extension ClusterSurvey {
 
   /// Returns the path that the user named, or else the installed one, or else the one that can work.
   public func dataPath(_ choices: PlatformChoices) -> DataPath {
-    choices.dataPath ?? installedPath ?? (obstacleOfNodes == nil ? .nodes : .gateways)
+    choices.dataPath ?? installed.dataPath ?? (obstacleOfNodes == nil ? .nodes : .gateways)
   }
 
   /// The reason why the data path `nodes` cannot work; `nil` if nothing is known against it.
   public var obstacleOfNodes: String? {
     if bypassesNodes { return "OVN-Kubernetes sends the Pods' packets past the nodes' routes" }
-    return facts.admission.refusals[.agents].map { "the node agents are refused: \($0)" }
-  }
-
-  private var installedPath: DataPath? {
-    if let path = option(Self.dataPathOption).flatMap(DataPath.init) { return path }
-    return facts.agents != nil || facts.statefulSet != nil ? .nodes : nil
+    return platform.obstacleOfNodes
+      ?? facts.admission.refusals[.agents].map { "the node agents are refused: \($0)" }
   }
 
   /// Without `routingViaHost`, packets leave OVN without touching the node's stack (`GatewayConfig` in openshift/api,
@@ -41,13 +37,17 @@ extension ClusterSurvey {
 
   func dataPathProblems(_ choices: PlatformChoices) -> [InstallProblem] {
     guard let wanted = choices.dataPath else { return [] }
-    if let installed = installedPath {
-      guard installed != wanted else { return [] }
+    // Stored settings alone do not count: a first install may have failed for its data path.
+    if let path = installed.dataPath, facts.agents != nil || facts.statefulSet != nil {
+      guard path != wanted else { return [] }
       return [
         .init(
-          "it is installed with the data path \(installed), which cannot change",
+          "it is installed with the data path \(path), which cannot change",
           fix: "Leave out --data-path, or run `starling uninstall` first.")
       ]
+    }
+    if wanted == .nodes, let obstacle = platform.obstacleOfNodes {
+      return [.init("its node agents could not start: \(obstacle)", fix: "Leave out --data-path.")]
     }
     // Packets for slices would leave the cluster unencrypted.
     guard wanted == .nodes, bypassesNodes else { return [] }

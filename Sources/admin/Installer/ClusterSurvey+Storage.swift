@@ -18,6 +18,7 @@ extension ClusterSurvey {
   ///   - isWanted: false after `--no-volume`.
   public func usesVolumes(storageClass: String?, isWanted: Bool) -> Bool {
     if let set = facts.statefulSet { return !set.claimTemplates.isEmpty }
+    if case .volume? = installed.storage, storageClass == nil { return false }
     return isWanted && (obstacleOfVolumes == nil || storageClass != nil || facts.hasVolume)
   }
 
@@ -41,6 +42,20 @@ extension ClusterSurvey {
     let isDriver = name.split(separator: ".").contains("csi") && !name.contains("/")
     let driver = Self.migrated[name] ?? (isDriver ? name : nil)
     return driver.flatMap { facts.storageDrivers.contains($0) ? nil : $0 }
+  }
+
+  /// Returns the problem of a class that the installed peers cannot get.
+  func storageChangeProblems(_ named: String?) -> [InstallProblem] {
+    guard let named, let peers = facts.statefulSet else { return [] }
+    let claim = peers.claimTemplates.first
+    let own = claim?.at("spec", "storageClassName")?.string
+    guard claim == nil || (own ?? named) != named else { return [] }
+    let state = own.map { "the storage class \($0)" } ?? "no volumes"
+    return [
+      .init(
+        "its peers have \(state), which cannot change",
+        fix: "Leave out --storage-class, or run `starling uninstall` first.")
+    ]
   }
 
   func storageProblems(_ named: String?) -> [InstallProblem] {

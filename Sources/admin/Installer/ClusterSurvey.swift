@@ -5,6 +5,8 @@ public import Operator
 /// The conclusions that `starling install` draws from a cluster's facts.
 public struct ClusterSurvey: Hashable, Sendable {
   public let facts: ClusterFacts
+  /// The settings of an earlier install; empty if there was none.
+  public let installed: InstallSettings
 
   public static let namespace = "starling-system"
   /// The policies that bound a peer's rights are of this release.
@@ -12,6 +14,7 @@ public struct ClusterSurvey: Hashable, Sendable {
 
   public init(_ facts: ClusterFacts) {
     self.facts = facts
+    installed = InstallSettings(adopting: facts)
   }
 
   // MARK: - What has to be put right
@@ -61,24 +64,6 @@ public struct ClusterSurvey: Hashable, Sendable {
       fix: "Manage that one with the tool that installed it, such as Helm.")
   }
 
-  /// The risks that prevent `starling upgrade` without `--force`.
-  public var upgradeRisks: [InstallProblem] {
-    let edited = facts.policies.filter { policy in
-      (policy.metadata["managedFields"]?.array ?? []).contains {
-        $0["operation"] == "Update" && $0.at("fieldsV1", "f:spec") != nil
-      }
-    }
-    return edited.map {
-      InstallProblem(
-        "the policy \($0.name) was edited", fix: "Give --force, and repeat your edit afterwards.")
-    }
-      + facts.nodes.filter { !$0.isReady }.map {
-        .init(
-          "the node \($0.name) is not ready",
-          fix: "Its agent cannot be replaced. Repair or delete the node.")
-      }
-  }
-
   private var versionProblems: [InstallProblem] {
     let version = facts.version["gitVersion"]?.string ?? "unknown"
     let numbers = ["major", "minor"].map { name in
@@ -95,7 +80,7 @@ public struct ClusterSurvey: Hashable, Sendable {
     ]
   }
 
-  private var rightsProblems: [InstallProblem] {
+  public var rightsProblems: [InstallProblem] {
     guard !facts.missingRights.isEmpty else { return [] }
     return [
       .init(
@@ -104,7 +89,7 @@ public struct ClusterSurvey: Hashable, Sendable {
     ]
   }
 
-  private var ownerProblems: [InstallProblem] {
+  var ownerProblems: [InstallProblem] {
     if facts.namespace?.isTerminating == true {
       return [
         .init(
@@ -165,13 +150,6 @@ public struct ClusterSurvey: Hashable, Sendable {
   /// The cluster's distribution of Kubernetes.
   public var platform: Platform { Platform(facts) }
 
-  /// Returns an option of the installed peers. The chart sets options in their environment.
-  func option(_ name: String) -> String? {
-    let environment = facts.statefulSet?.containers.first?["env"]?.array ?? []
-    return environment.first { $0["name"] == .string(name) }?["value"]?.string
-      ?? facts.options[name]
-  }
-
   /// Whether the cluster has a part of an installation, which may have been cut off.
   public var hasStarling: Bool {
     facts.statefulSet != nil || facts.binding != nil
@@ -194,13 +172,6 @@ public struct ClusterSurvey: Hashable, Sendable {
   /// Whether OpenShift's operator manages the cluster's DNS.
   public var isOpenShift: Bool {
     facts.customResources.contains { $0.name == OpenShiftDNS.typeName }
-  }
-
-  /// The peers' StatefulSet and Service as a revision, which is empty before the first install.
-  public var peers: Revision {
-    Revision(
-      (facts.statefulSet.map { [InstallObject(.statefulSets, $0)] } ?? [])
-        + (facts.peerService.map { [InstallObject(.services, $0)] } ?? []))
   }
 
   /// Whether the types of the Multi-Cluster Services API have to be made. A run that was cut off may have made one.
@@ -245,33 +216,6 @@ public struct ClusterSurvey: Hashable, Sendable {
       taken.contains(where: range.overlaps)
         ? ClusterNetworks.widened(known.filter(range.contains), to: (24, 64)) : [range]
     }.sorted()
-  }
-
-  // MARK: - The peer's options
-
-  /// The ConfigMap with the options of this cluster's peer.
-  ///
-  /// - Parameter addresses: `host:port` where others reach it.
-  public func options(
-    cluster: String, addresses: [String], dns: ClusterDNSPlanner.Adapter?,
-    choices: PlatformChoices = .init()
-  ) -> InstallObject {
-    func text(_ ranges: [IPPrefix]) -> JSON? {
-      ranges.isEmpty ? nil : .string(ranges.map(\.description).joined(separator: ","))
-    }
-    let maps = dnsConfigMaps(choices)
-    let data = JSON.object([
-      "STARLING_CLUSTER": .string(cluster),
-      "STARLING_ADVERTISE": addresses.isEmpty ? nil : .string(addresses.joined(separator: ",")),
-      Self.adapterOption: .string((dns ?? adapter ?? .none).rawValue),
-      Self.configMapsOption: maps.isEmpty ? nil : .string(maps.joined(separator: ",")),
-      Self.dataPathOption: dataPath(choices) == .nodes ? nil : .string(DataPath.gateways.rawValue),
-      "STARLING_RANGES_PODS": text(podRanges),
-      "STARLING_RANGES_SERVICES": text(serviceRanges),
-      "STARLING_RANGES_NODES": text(nodeRanges),
-    ])
-    let key = ObjectKey(namespace: Self.namespace, name: "starling-peer")
-    return InstallObject(.configMaps, KubernetesObject(.configMaps, key, ["data": data]))
   }
 }
 

@@ -79,7 +79,7 @@ extension ClusterSurvey {
   /// Returns the ConfigMaps with a Corefile that a peer edits besides those that it knows.
   public func dnsConfigMaps(_ choices: PlatformChoices) -> [String] {
     let layout = DNSLayout(facts)
-    let earlier = option(Self.configMapsOption)?.split(separator: ",").map(String.init)
+    let earlier = facts.option(Self.configMapsOption)?.split(separator: ",").map(String.init)
     let servers = layout.adapter == .coredns ? layout.servers : []
     let names = (choices.dnsConfigMap.map { [$0] } ?? earlier ?? servers) + layout.caches
     let known = [ClusterDNSPlanner.Adapter.coredns.rawValue, ClusterDNSPlanner.nodeLocal]

@@ -7,18 +7,6 @@ public struct ManifestSet: Hashable, Sendable {
   /// The objects, in the order in which they are made.
   public var objects: [InstallObject]
 
-  /// The source of images. A field that is `nil` takes the kustomization's value.
-  public struct Images: Hashable, Sendable {
-    /// `registry.example.org/team`.
-    public var registry: String?
-    public var tag: String?
-
-    public init(registry: String? = nil, tag: String? = nil) {
-      self.registry = registry
-      self.tag = tag
-    }
-  }
-
   /// The reason why manifests cannot be used: they are part of the program, so this is a fault of the program.
   public struct Fault: Error, Hashable, Sendable, CustomStringConvertible {
     public var description: String
@@ -30,15 +18,13 @@ public struct ManifestSet: Hashable, Sendable {
   ///
   /// - Parameter files: the documents of each file that the kustomization lists.
   /// - Throws: `Fault` if a listed file is missing or a manifest cannot be used.
-  public init(
-    kustomization: JSON, files: [String: [JSON]], images: Images
-  ) throws(Fault) {
+  public init(kustomization: JSON, files: [String: [JSON]]) throws(Fault) {
     var documents: [JSON] = []
     for name in (kustomization["resources"]?.array ?? []).compactMap(\.string) {
       guard let found = files[name] else { throw Fault("there is no \(name)") }
       documents += found
     }
-    let names = try Self.names(kustomization, images)
+    let names = try Self.names(kustomization)
     for index in documents.indices { Self.replaceImages(in: &documents[index], names) }
     for replacement in kustomization["replacements"]?.array ?? [] {
       try Self.apply(replacement, to: &documents)
@@ -53,16 +39,13 @@ public struct ManifestSet: Hashable, Sendable {
   }
 
   /// What each short name of an image stands for.
-  private static func names(_ kustomization: JSON, _ images: Images) throws(Fault) -> [String:
-    String]
-  {
+  private static func names(_ kustomization: JSON) throws(Fault) -> [String: String] {
     var out: [String: String] = [:]
     for entry in kustomization["images"]?.array ?? [] {
-      guard let name = entry["name"]?.string, let tag = images.tag ?? entry["newTag"]?.string else {
+      guard let name = entry["name"]?.string, let tag = entry["newTag"]?.string else {
         throw Fault("an image has no name or no tag")
       }
-      let place = images.registry.map { "\($0)/\(name)" } ?? entry["newName"]?.string ?? name
-      out[name] = "\(place):\(tag)"
+      out[name] = "\(entry["newName"]?.string ?? name):\(tag)"
     }
     return out
   }
@@ -122,42 +105,5 @@ public struct ManifestSet: Hashable, Sendable {
     var parts = old.split(separator: delimiter, omittingEmptySubsequences: false).map { String($0) }
     if parts.indices.contains(index) { parts[index] = text }
     return parts.joined(separator: String(delimiter))
-  }
-}
-
-// MARK: - What differs between clusters
-
-extension ManifestSet {
-  /// Sets the storage class of the peers' volumes.
-  public mutating func setStorageClass(_ name: String) {
-    for index in objects.indices {
-      guard var claim = objects[index].object.spec["volumeClaimTemplates"]?.array?.first else {
-        continue
-      }
-      claim["spec"]?["storageClassName"] = .string(name)
-      objects[index].object.json["spec"]?["volumeClaimTemplates"] = [claim]
-    }
-  }
-
-  /// Gives the peers an emptyDir in place of a volume.
-  public mutating func removeVolumes() {
-    for index in objects.indices { objects[index].object.replaceClaimTemplates() }
-  }
-}
-
-extension KubernetesObject {
-  /// The claim templates of a StatefulSet.
-  var claimTemplates: [JSON] { spec["volumeClaimTemplates"]?.array ?? [] }
-
-  /// Replaces each claim template by a volume of its name: the one in `volumes`, or else an emptyDir.
-  mutating func replaceClaimTemplates(by volumes: [JSON] = []) {
-    let names = claimTemplates.compactMap { $0.at("metadata", "name") }
-    guard !names.isEmpty else { return }
-    let added = names.map { name -> JSON in
-      volumes.first { $0["name"] == name } ?? ["name": name, "emptyDir": .empty]
-    }
-    let present = spec.at("template", "spec", "volumes")?.array ?? []
-    json["spec"]?["template"]?["spec"]?["volumes"] = .array(present + added)
-    json["spec"]?["volumeClaimTemplates"] = nil
   }
 }

@@ -13,8 +13,8 @@ public enum RemovalObjects {
 
   /// Returns the objects of a manifest that are not deleted with the peers' namespace. Rights go last, the types before
   /// them.
-  public static func left(of set: ManifestSet) -> [InstallObject] {
-    set.objects.filter { object in
+  public static func left(of release: Release) -> [InstallObject] {
+    release.objects.filter { object in
       object.type != .namespaces && object.object.namespace != ClusterSurvey.namespace
     }
   }

@@ -41,23 +41,17 @@ struct ClusterCleanup: Sendable {
     return count
   }
 
-  // MARK: - What runs
-
-  /// Ends all that runs, and takes back what it did to the DNS, the namespaces and the nodes.
-  mutating func stop() async throws {
-    // A second run finds no workloads that name the image and the folders.
-    if let image = facts.nodeImage {
-      let notes = [
-        Self.imageAnnotation: image, Self.folderAnnotations.conf: cniFolders.conf,
-        Self.folderAnnotations.bin: cniFolders.bin,
-      ]
-      try await client.patch(Self.home, ["metadata": ["annotations": .texts(notes)]])
+  mutating func remove(_ part: InstallStep.Removal) async throws {
+    switch part {
+    case .names: try await removeNames()
+    case .workloads: try await removePeers()
+    case .made: try await removeMade()
+    case .nodes: try await cleanNodes()
+    case .data: try await deleteData()
     }
-    try await removeNames()
-    try await removePeers()
-    try await removeMade()
-    try await cleanNodes()
   }
+
+  // MARK: - What runs
 
   private mutating func removeNames() async throws {
     // The peer undoes its edit without this Service, and does not make it again.
@@ -76,6 +70,14 @@ struct ClusterCleanup: Sendable {
   }
 
   private mutating func removePeers() async throws {
+    // A second run finds no workloads that name the image and the folders.
+    if let image = facts.nodeImage {
+      let notes = [
+        Self.imageAnnotation: image, Self.folderAnnotations.conf: cniFolders.conf,
+        Self.folderAnnotations.bin: cniFolders.bin,
+      ]
+      try await client.patch(Self.home, ["metadata": ["annotations": .texts(notes)]])
+    }
     let home = ClusterSurvey.namespace
     var ended: [String] = []
     if try await client.delete(.statefulSets, PeerSet.key) {
@@ -160,9 +162,7 @@ struct ClusterCleanup: Sendable {
     guard survey.hasStarling, facts.namespace?.isTerminating == false,
       facts.agents != nil || survey.dataPath(PlatformChoices()) == .nodes
     else { return }
-    let set = try EmbeddedManifests.set(.init())
-    let agents = set.objects.first { $0.type == .daemonSets }
-    let standard = agents?.object.images.first ?? ""
+    let standard = try Release.embedded().images?.node ?? ""
     let cleaner = RemovalObjects.nodeCleaner(
       image: facts.nodeImage ?? standard, cni: cniFolders, account: try await agentAccount())
     try await client.apply(cleaner)
@@ -206,8 +206,8 @@ struct ClusterCleanup: Sendable {
   // MARK: - What is stored
 
   /// Deletes the peers' data and the objects of the manifests.
-  mutating func delete() async throws {
-    let set = try EmbeddedManifests.set(.init())
+  private mutating func deleteData() async throws {
+    let set = try Release.embedded()
     let volumes = try await cleanVolumes()
     try await removeConsent()
     var ids = try await serviceTypes()
@@ -231,7 +231,7 @@ struct ClusterCleanup: Sendable {
   }
 
   /// The cluster's admins bind the optional roles, so the bindings are theirs to delete.
-  private func nameBindings(of set: ManifestSet) async throws {
+  private func nameBindings(of set: Release) async throws {
     let roles = Set(set.objects.filter { $0.type == .clusterRoles }.map(\.object.name))
     let names = try await client.list(.clusterRoleBindings)
       .filter { $0.json.at("roleRef", "name")?.string.map(roles.contains) == true }.map(\.name)
@@ -270,7 +270,7 @@ struct ClusterCleanup: Sendable {
   /// Decides what goes of the peers' namespace: all of it, or only Starling's objects in it.
   ///
   /// - Returns: what to delete, and for a namespace that stays the patch that takes Starling's labels off.
-  private func contents(_ set: ManifestSet) async throws -> ([ObjectID], JSON?) {
+  private func contents(_ set: Release) async throws -> ([ObjectID], JSON?) {
     guard survey.hasStarling, let space = facts.namespace,
       let wanted = set.objects.first(where: { $0.id == Self.home })
     else { return ([], nil) }

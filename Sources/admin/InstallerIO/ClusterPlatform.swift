@@ -14,13 +14,10 @@ extension ClusterClient {
     async let daemonSets = list(.daemonSets, namespace: ClusterDNSPlanner.namespace)
     async let drivers = list(type("storage.k8s.io", "csidrivers", "CSIDriver"))
     async let plugins = list(type("storage.k8s.io", "csinodes", "CSINode"), most: 500)
-    async let agents = get(
-      .daemonSets, ObjectKey(namespace: ClusterSurvey.namespace, name: "starling-node"))
     facts.systemWorkloads = try await deployments + daemonSets
     let onNodes = try await plugins.flatMap { $0.spec["drivers"]?.array ?? [] }
     facts.storageDrivers = Set(
       try await drivers.map(\.name) + onNodes.compactMap { $0["name"]?.string })
-    facts.agents = try await agents
     let network = ClusterSurvey.networkOperator
     for definition in facts.customResources {
       switch definition.name {
@@ -33,17 +30,17 @@ extension ClusterClient {
     }
   }
 
-  /// Returns the survey with the results of creating the objects of `set` as server-side dry runs.
+  /// Returns the survey with the results of creating the objects of `release` as server-side dry runs.
   ///
   /// - Parameter loads: whether images are imported on the nodes.
   func trying(
-    _ set: ManifestSet, _ survey: ClusterSurvey, loads: Bool = false
+    _ release: Release, _ survey: ClusterSurvey, loads: Bool = false
   ) async throws -> ClusterSurvey {
     var facts = survey.facts
     guard facts.missingRights.isEmpty else { return survey }
     let hasHome = facts.namespace?.isTerminating == false
     for namespace in hasHome ? [ClusterSurvey.namespace] : AdmissionTrial.standIns {
-      let trials = AdmissionTrial.all(of: set, in: namespace, survey, loads: loads)
+      let trials = AdmissionTrial.all(of: release, in: namespace, survey, loads: loads)
       facts.admission = AdmissionFacts()
       facts.admission.namespace = namespace
       for (trial, result) in zip(trials, try await inOrder(trials) { try await run($0) }) {

@@ -3,7 +3,7 @@ public import Admin
 internal import Base
 internal import Foundation
 internal import Host
-internal import Installer
+public import Installer
 internal import Kubernetes
 internal import KubernetesIO
 internal import Replication
@@ -13,19 +13,16 @@ public struct ClusterUpgrade: Sendable {
   /// The release that the clusters run afterwards.
   public enum Target: Sendable {
     /// The release of this program.
-    case release(ImageSource)
+    case release(ImageChoice)
     /// What they ran before their last upgrade.
     case previous
   }
 
-  private struct Plan: Sendable {
+  private struct Cluster: Sendable {
     var client: ClusterClient
     var survey: ClusterSurvey
     /// For a cluster that release 0.2.0 installed, which recorded none.
     var record: InstallRecord?
-    /// What a failure restores.
-    var previous: Revision
-    var next: Revision
   }
 
   private let session: AdminSession
@@ -40,7 +37,7 @@ public struct ClusterUpgrade: Sendable {
   ///
   /// - Parameters:
   ///   - contexts: of the kubeconfig, in the order of the upgrade.
-  ///   - force: ignores versions, edited policies, lost tunnels, and a context that leads to another ClusterSet now.
+  ///   - force: ignores versions, edits that cannot stay, lost tunnels, and a context that leads to another ClusterSet now.
   ///   - mayPrompt: allows a question for the key's passphrase. Only the second peer needs the key.
   ///   - arguments: the words after `starling upgrade`, for the command that a warning prints.
   public init(
@@ -58,125 +55,104 @@ public struct ClusterUpgrade: Sendable {
 
   /// Checks all clusters, then upgrades them.
   ///
+  /// - Parameter showsPlan: prints the plans, and changes nothing.
   /// - Throws: `AdminError`, which says what the failed cluster runs now.
-  public func run() async throws {
+  public func run(showsPlan: Bool) async throws {
     let all = try await inOrder(contexts) {
-      try await plan(ClusterClient($0, try session.clusterAccess($0)))
+      try await examine(ClusterClient($0, try session.clusterAccess($0)))
     }
-    var plans: [Plan] = []
-    for plan in all {
-      if let same = plans.first(where: { $0.survey.isSameCluster(as: plan.survey) }) {
-        progress.step("\(plan.client.context): skipped, the same cluster as \(same.client.context)")
+    var clusters: [Cluster] = []
+    for cluster in all {
+      if let same = clusters.first(where: { $0.survey.isSameCluster(as: cluster.survey) }) {
+        progress.step(
+          "\(cluster.client.context): skipped, the same cluster as \(same.client.context)")
       } else {
-        plans.append(plan)
+        clusters.append(cluster)
       }
+    }
+    let plans = try clusters.map { try plan($0.client, $0.survey) }
+    if case .release(let images) = target, let folder = images.folder {
+      _ = try ReleaseFolder(folder)
+    }
+    guard !showsPlan else {
+      for (cluster, plan) in zip(clusters, plans) {
+        progress.show(plan, in: cluster.client.context)
+      }
+      return
     }
     if mayPrompt { _ = try session.signingKey() }
-    if case .release(let images) = target, let release = try images.release() {
-      for plan in plans { try await release.load(into: plan.client, progress) }
-    }
-    for plan in plans {
-      if let record = plan.record { try await plan.client.note(record) }
-      switch target {
-      case .release: try await upgrade(plan)
-      case .previous: try await rollBack(plan)
-      }
+    for (cluster, plan) in zip(clusters, plans) {
+      try await change(cluster, to: Revision(plan.objects))
       session.print(
-        "\(plan.client.context): runs \(session.output(.good, plan.next.image ?? "")) after \(progress.elapsed)\n"
+        "\(cluster.client.context): runs \(session.output(.good, plan.settings.images?.peer ?? "")) after \(progress.elapsed)\n"
       )
     }
   }
 
-  private func upgrade(_ plan: Plan) async throws {
-    let rollout = Rollout(plan.client, progress)
-    let second = SecondPeer(plan.client, plan.survey.facts, progress)
+  private func change(_ cluster: Cluster, to next: Revision) async throws {
+    let (client, facts) = (cluster.client, cluster.survey.facts)
+    let (set, second) = (PeerSet(facts), SecondPeer(client, facts, progress))
+    let needsOnePeer = !next.sharesAddress && !set.hasOwnAddresses
+    if let record = cluster.record { try await client.note(record) }
+    if needsOnePeer, set.replicas > 1 { try await client.scalePeers(to: 1) }
     try await second.stopIfNotAdmitted()
-    if plan.previous.image != plan.next.image { try await plan.client.apply(plan.previous.saved) }
-    do {
-      try await rollout.upgrade(to: plan.next, ignoringLoss: force)
-    } catch let error as AdminError {
-      let (context, image) = (plan.client.context, plan.previous.image ?? "")
-      progress.step("\(lines: error.message); rolling back to \(image)")
-      try await rollout.restore(plan.previous)
-      throw AdminError(
-        .failed, "\(lines: error.message)",
-        fix: "\(context) runs \(image) again, and the clusters after it were not changed.")
+    // The clusters before it have taken minutes, in which its admin may have edited it.
+    let survey = try await client.refreshing(cluster.survey)
+    let plan = try plan(client, survey)
+    progress.announce(plan, in: client.context)
+    var executor = PlanExecutor(client, survey, progress)
+    try await executor.run(plan)
+    try await client.editOpenShiftDNS(zones: nil)
+    if needsOnePeer {
+      return try await second.retire { try await second.signer(session, $0, mayPrompt: mayPrompt) }
     }
-    let addresses = PeerAddresses(plan.survey.facts)
-    try await plan.client.forwardIfNeeded(at: addresses.earlier ?? [], addresses)
+    guard case .release = target else { return }
     let words = arguments + (mayPrompt ? [] : ["--ask-passphrase"])
     await second.add(
       retry:
         "To add it, run with a key that can admit peers: \(NameAdvice.line(["upgrade"] + words))"
-    ) { try await signer(plan.client, $0) }
-  }
-
-  private func rollBack(_ plan: Plan) async throws {
-    let set = PeerSet(plan.survey.facts)
-    let second = SecondPeer(plan.client, plan.survey.facts, progress)
-    let needsOnePeer = !plan.next.sharesAddress && !set.hasOwnAddresses
-    if needsOnePeer, set.replicas > 1 { try await plan.client.scalePeers(to: 1) }
-    try await second.stopIfNotAdmitted()
-    try await Rollout(plan.client, progress).restore(plan.next)
-    if needsOnePeer { try await second.retire { try await signer(plan.client, $0) } }
-  }
-
-  private func signer(_ client: ClusterClient, _ found: Presence) async throws -> SecondPeer.Signer
-  {
-    guard let genesis = try session.genesis(), genesis.id == found.clusterSet?.id else {
-      throw AdminError(.failed, "\(session.context.path) does not name the cluster's ClusterSet")
-    }
-    if !mayPrompt { try session.unlockWithoutPrompt() }
-    guard let member = await session.member(in: client, of: genesis) else {
-      throw AdminError(.unreachable, "its peer does not answer requests of your key")
-    }
-    return (try await session.pinning(member), member)
+    ) { try await second.signer(session, $0, mayPrompt: mayPrompt) }
   }
 
   // MARK: - Before anything is changed
 
-  private func plan(_ client: ClusterClient) async throws -> Plan {
-    let survey = ClusterSurvey(try await client.facts())
-    if let problem = survey.upgradeProblems.first { throw client.refusal(problem) }
-    let record = try await identify(client, survey.facts)
-    let running = try await client.revision()
-    let saved = try await client.get(.secrets, Revision.secret).flatMap { Revision(saved: $0) }
+  private func examine(_ client: ClusterClient) async throws -> Cluster {
+    var facts = try await client.facts()
+    if let problem = ClusterSurvey(facts).upgradeProblems.first { throw client.refusal(problem) }
+    let found = try await session.presence(in: client, facts)
+    found.complete(&facts)
+    let record = try identify(client, found)
     guard case .release(let images) = target else {
-      guard let saved else {
-        throw client.refusal(
-          .init(
-            "it has no saved release",
-            fix: "Only `starling upgrade` saves the release that it replaces."))
-      }
-      return Plan(
-        client: client, survey: survey, record: record, previous: running,
-        next: saved.keepingExposure(of: running))
+      facts.deployments = try await client.list(.deployments)
+      return Cluster(client: client, survey: ClusterSurvey(facts), record: record)
     }
-    if !force {
-      if let risk = survey.upgradeRisks.first { throw client.refusal(risk) }
-      try await checkSkew(client)
+    if !force { try await checkSkew(client) }
+    let (release, survey) = (try Release.embedded(), ClusterSurvey(facts))
+    let names = images.names(of: release, installed: survey.installed.images, keepsTag: false)
+    return Cluster(
+      client: client, survey: try await client.trying(release.with(names), survey), record: record)
+  }
+
+  private func plan(_ client: ClusterClient, _ survey: ClusterSurvey) throws -> InstallPlan {
+    let plan: InstallPlan
+    if case .release(let images) = target {
+      plan = InstallPlan(upgradingTo: try .embedded(), images, in: survey, force: force)
+    } else if let saved = survey.facts.saved {
+      plan = InstallPlan(restoring: saved, from: try .embedded(), in: survey, force: force)
+    } else {
+      throw client.refusal(
+        .init(
+          "it has no saved release",
+          fix: "Only `starling upgrade` saves the release that it replaces."))
     }
-    var set = try EmbeddedManifests.set(images.names(defaultRegistry: running.registry))
-    set.adapt(to: try await client.trying(set, survey), choices: PlatformChoices())
-    Exposure(survey.facts, ExposureChoices()).adapt(&set)
-    let next = Revision(set.objects).keepingSettings(
-      of: running, hasOwnAddresses: PeerSet(survey.facts).hasOwnAddresses)
-    // An interrupted upgrade must not take its own objects for the previous release.
-    let isBegun =
-      running.isMixed
-      || (running.image == next.image && survey.facts.statefulSet?.isRolledOut != true)
-    return Plan(
-      client: client, survey: survey, record: record,
-      previous: isBegun ? saved?.keepingExposure(of: running) ?? running : running, next: next)
+    guard plan.problems.isEmpty else { throw client.refusal(plan.problems) }
+    return plan
   }
 
   /// Says which cluster a context leads to, if that is not the one which this machine installed through it.
   ///
   /// - Returns: the record that the cluster's Secret is to have.
-  private func identify(_ client: ClusterClient, _ facts: ClusterFacts) async throws
-    -> InstallRecord?
-  {
-    let found = try await session.presence(in: client, facts)
+  private func identify(_ client: ClusterClient, _ found: Presence) throws -> InstallRecord? {
     if let genesis = try session.genesis(), let set = found.clusterSet,
       let name = found.identity.name,
       let known = session.knownContexts(of: genesis).first(where: { $0.context == client.context }),
@@ -199,7 +175,7 @@ public struct ClusterUpgrade: Sendable {
       )
       return nil
     }
-    return found.identity.keys.min().map { InstallRecord(uid: facts.uid, peer: $0) }
+    return found.identity.keys.min().map { InstallRecord(uid: found.identity.uid, peer: $0) }
   }
 
   /// A peer that does not run cannot name versions, and an upgrade may be its cure.
@@ -227,18 +203,13 @@ public struct ClusterUpgrade: Sendable {
 }
 
 extension ClusterClient {
-  /// The objects of the manifests as they are in the cluster.
-  func revision() async throws -> Revision {
-    let wanted = try EmbeddedManifests.set(.init()).objects.filter {
-      !Revision.kept.contains($0.type)
-    }
-    let live = try await inOrder(wanted) { item in
-      try await get(item.type, item.id.key).map { [InstallObject(item.type, $0)] } ?? []
-    }
-    return Revision(live: live.flatMap { $0 })
-  }
+  func refusal(_ problem: InstallProblem) -> AdminError { refusal([problem]) }
 
-  func refusal(_ problem: InstallProblem) -> AdminError {
-    AdminError(.failed, "\(context): \(problem.what); nothing was changed", fix: "\(problem.fix)")
+  func refusal(_ problems: [InstallProblem]) -> AdminError {
+    let lines = problems.map { "\(context): \($0.what)" }.joined(separator: "\n")
+    var fixes: [String] = []
+    for problem in problems where !fixes.contains(problem.fix) { fixes.append(problem.fix) }
+    return AdminError(
+      .failed, "\(lines: lines); nothing was changed", fix: "\(fixes.joined(separator: " "))")
   }
 }

@@ -13,6 +13,7 @@ struct InstallCheck: Sendable {
   let session: AdminSession
   let request: InstallRequest
   let progress: InstallProgress
+  let slice: String
   /// Clusters of this run, and one that was there before.
   let sites: [Site]
   let others: [Site]
@@ -66,12 +67,12 @@ struct InstallCheck: Sendable {
     ) {
       client in
       try await session.join(
-        clusters, to: request.slice, cidrs: cidrs, client, wait: Self.forceLimit)
+        clusters, to: slice, cidrs: cidrs, client, wait: Self.forceLimit)
     }
     guard let report else {
-      return progress.step("the slice \(request.slice) already includes these clusters")
+      return progress.step("the slice \(slice) already includes these clusters")
     }
-    progress.step("slice \(request.slice): \(report.progressLine ?? "accepted")")
+    progress.step("slice \(slice): \(report.progressLine ?? "accepted")")
     _ = try await inOrder(all) { try await $0.client.forwardReverseZones() }
   }
 
@@ -90,7 +91,7 @@ struct InstallCheck: Sendable {
   private func start() async throws {
     _ = try await inOrder(all) { site in
       let client = site.client
-      let space = CheckObjects.space(slice: request.slice)
+      let space = CheckObjects.space(slice: slice)
       // That of a run that was cut off.
       let gone = try await client.wait(.seconds(60)) { () async throws -> Bool? in
         try await client.get(.namespaces, space.id.key)?.isTerminating == true ? nil : true

@@ -23,6 +23,22 @@ struct InstallProgress: Sendable {
     session.note("\(session.errors(.faint, time))  \(text)")
   }
 
+  /// Prints a whole plan on standard output.
+  ///
+  /// - Parameter more: actions that follow its steps.
+  func show(_ plan: InstallPlan, in context: String, then more: [String] = []) {
+    let actions = plan.actions + more
+    session.print("\(context): \(actions.isEmpty ? "nothing to change" : "the plan is to")\n")
+    for action in actions { session.print("  \(action)\n") }
+    for effect in plan.effects { session.print("\(context): \(effect)\n") }
+  }
+
+  /// Says what a plan is about to do to Pods, edits and applications.
+  func announce(_ plan: InstallPlan, in context: String) {
+    if plan.actions.isEmpty { step("\(context): its objects need no change") }
+    for effect in plan.effects { step("\(context): \(effect)") }
+  }
+
   /// - Parameter dns: the adapter that the admin chose.
   func found(_ site: Site, dns: ClusterDNSPlanner.Adapter?) {
     let survey = site.survey

@@ -5,7 +5,6 @@ internal import Identity
 internal import Installer
 internal import Kubernetes
 internal import KubernetesIO
-internal import Manifests
 internal import Operator
 internal import Replication
 internal import Slices
@@ -31,29 +30,28 @@ public struct Installation: Sendable {
   }
 
   public mutating func run() async throws {
-    let release = try request.images.release()
+    if let folder = request.choices.images.folder { _ = try ReleaseFolder(folder) }
     let (sites, found) = try await Preflight(session: session, request: request, progress: progress)
       .run()
-    for site in sites {
-      if let problem = Exposure(site.survey.facts, request.exposure).problems.first {
-        throw site.client.refusal(problem)
-      }
+    switch request.mode {
+    case .showObjects: return try printObjects(sites)
+    case .showPlan: return printPlans(sites)
+    case .install: break
     }
-    if request.isDryRun { return try printObjects(sites) }
     let genesis = try makeClusterSet()
     // Asks for the passphrase before it changes anything.
     _ = try session.signingKey()
     if let found { session = try await session.pinning(found) }
     let member = found?.address
 
-    let joined = try await admit(sites, genesis, release, member)
+    let joined = try await admit(sites, genesis, member)
     try await remember(joined, member)
     try await check(joined, genesis, member)
     finish(genesis, joined)
   }
 
   private func admit(
-    _ sites: [Site], _ genesis: Genesis, _ release: ReleaseFolder?, _ member: PeerAddress?
+    _ sites: [Site], _ genesis: Genesis, _ member: PeerAddress?
   ) async throws -> [Site] {
     // The member may be one of the peers that restart.
     let seeds: [String]? =
@@ -62,7 +60,10 @@ public struct Installation: Sendable {
           try await client.get("/v1/genesis", as: APIGenesis.self).seeds
         }
       } else { nil }
-    _ = try await inOrder(sites) { try await prepare($0, genesis, release) }
+    // Clusters that serve restart one after the other, so that they can stand in for each other.
+    let (serving, others) = (sites.filter(\.restartsPods), sites.filter { !$0.restartsPods })
+    for site in serving { try await prepare(site, genesis) }
+    _ = try await inOrder(others) { try await prepare($0, genesis) }
     return try await sites.watching(progress, stoppingAt: Self.neededTypes.union([.statefulSets])) {
       try await invite(sites, genesis, seeds: seeds)
       return try await join(sites, genesis, member)
@@ -72,8 +73,8 @@ public struct Installation: Sendable {
   /// Sends the test requests, and meanwhile adds the second peers.
   private func check(_ sites: [Site], _ genesis: Genesis, _ member: PeerAddress?) async throws {
     let check = InstallCheck(
-      session: session, request: request, progress: progress, sites: sites,
-      others: try await others(sites), member: member ?? sites[0].address)
+      session: session, request: request, progress: progress, slice: request.slice ?? "",
+      sites: sites, others: try await others(sites), member: member ?? sites[0].address)
     // Not a child task: a failed check must not cancel the removal of a Pod that was not admitted.
     let seconds = Task { await addSecondPeers(sites, genesis, at: check.member) }
     do {
@@ -81,7 +82,7 @@ public struct Installation: Sendable {
         _ = try await inOrder(sites) {
           try await SiteExposure($0, request, progress).waitForGateways()
         }
-        try await check.run()
+        if request.slice != nil { try await check.run() }
       }
     } catch {
       // A check that was cancelled could not delete its namespace.
@@ -113,100 +114,42 @@ public struct Installation: Sendable {
 
   // MARK: - Objects
 
-  private func manifests(_ survey: ClusterSurvey, usesVolumes: Bool) throws -> ManifestSet {
-    let running = survey.peers
-    var set = try EmbeddedManifests.set(
-      request.images.names(
-        defaultRegistry: running.image == nil ? Manifests.registry : running.registry))
-    set.adapt(to: survey, choices: request.choices)
-    if let name = request.storageClass { set.setStorageClass(name) }
-    if running.image == nil, !usesVolumes { set.removeVolumes() }
-    set.objects =
-      Revision(set.objects).keepingSettings(
-        of: running, hasOwnAddresses: PeerSet(survey.facts).hasOwnAddresses
-      ).objects
-    Exposure(survey.facts, request.exposure).adapt(&set)
-    return set
-  }
-
-  private func manifests(_ site: Site) throws -> ManifestSet {
-    var set = try manifests(site.survey, usesVolumes: request.usesVolumes(in: site))
-    if site.survey.needsServiceTypes {
-      set.objects.insert(contentsOf: try EmbeddedManifests.serviceTypes(), at: 1)
-    }
-    return set
-  }
-
-  /// - Parameter found: the addresses of the peers' Service, once they are known.
-  private func options(_ site: Site, found: [String]? = nil) throws -> InstallObject {
-    let addresses = PeerAddresses(site.survey.facts)
-    let fixed = addresses.fixed(given: request.addresses)
-    let options = site.survey.options(
-      cluster: site.cluster, addresses: fixed ?? found ?? addresses.earlier ?? [],
-      dns: try request.adapter(), choices: request.choices)
-    return fixed == nil ? PeerAddresses.following(options) : options
-  }
-
   private func printObjects(_ sites: [Site]) throws {
-    func gateways(_ facts: ClusterFacts) -> [InstallObject] {
-      let exposure = Exposure(facts, request.exposure)
-      let isFixed = PeerAddresses(facts).fixed(given: request.addresses) != nil
-      return exposure.balancesGateways(peers: nil, isFixed: isFixed)
-        ? [exposure.gatewayService] : []
-    }
     for site in sites {
-      for object in try manifests(site).objects + gateways(site.survey.facts) + [options(site)] {
-        session.print(
-          "\(lines: "---\n# \(site.client.context)\n" + object.object.json.yaml)")
+      for object in site.plan?.objects ?? [] {
+        session.print("\(lines: "---\n# \(site.client.context)\n" + object.object.json.yaml)")
       }
     }
     guard sites.isEmpty else { return }
-    let common = try manifests(ClusterSurvey(ClusterFacts()), usesVolumes: request.wantsVolumes)
-    for object in common.objects + gateways(ClusterFacts()) {
+    for object in try Release.embedded().commonObjects(request.choices) {
       session.print("\(lines: "---\n" + object.object.json.yaml)")
     }
   }
 
-  /// Applies all objects, and so starts the peers. A new peer has neither an address nor a token yet.
-  private func prepare(_ site: Site, _ genesis: Genesis, _ release: ReleaseFolder?) async throws {
-    let (client, facts) = (site.client, site.survey.facts)
-    let dns = try request.adapter()
-    let objects = try manifests(site).objects
-    for home in objects where home.type == .namespaces {
-      if let found = facts.namespace, let mark = Ownership.borrowing(found, for: home.object) {
-        try await client.patch(home.id, mark)
-      }
-      try await client.apply(home)
+  private func printPlans(_ sites: [Site]) {
+    for site in sites {
+      guard let plan = site.plan else { continue }
+      let admission = site.survey.facts.isMember ? [] : ["admit its peers as \(site.cluster)"]
+      progress.show(plan, in: site.client.context, then: admission)
     }
-    try await release?.load(into: client, progress)
-    let options = try options(site)
-    let hadPeers = try await !client.peerPods().isEmpty
-    // Admission refuses Pods until their rights and quotas exist.
-    let workloads = objects.filter { Rollout.workloads.contains($0.type) }
-    try await client.apply(
-      objects.filter {
-        ![.namespaces, .networkPolicies].contains($0.type) && !workloads.contains($0)
-      } + [options])
-    try await client.addPolicies(of: objects, hasRun: hadPeers, progress)
-    try await client.apply(workloads)
+  }
+
+  /// Carries out the plan, and so starts the peers. A new peer has neither an address nor a token yet.
+  private func prepare(_ site: Site, _ genesis: Genesis) async throws {
+    guard let plan = site.plan else { return }
+    let (client, choices) = (site.client, request.choices)
+    progress.announce(plan, in: client.context)
+    if site.restartsPods {
+      try await SecondPeer(client, site.survey.facts, progress).stopIfNotAdmitted()
+    }
+    var executor = PlanExecutor(client, site.survey, progress)
+    try await executor.run(plan)
     // The cluster's DNS takes its time to read what was changed.
     let zones = genesis.zones + [NameRules.clustersetZone]
     try await client.editDNS(
-      dns ?? site.survey.adapter ?? .none, zones: zones,
-      configMaps: site.survey.dnsConfigMaps(request.choices))
-    if dns == nil { try await client.editOpenShiftDNS(zones: zones) }
-    guard site.survey.hasStarling else { return }
-    for id in workloads.map(\.id) where try await client.get(id.type, id.key)?.spec["replicas"] == 0
-    {
-      try await client.scale(id, to: 1)
-      progress.step(
-        "\(client.context): the \(id.type.kind) \(id.key.name) had 0 replicas; started it")
-    }
-    try await ObstacleWatch.retryCreations(in: client)
-    // A peer reads its options when it starts.
-    if hadPeers, PeerAddresses(facts).needRestart(for: options) {
-      try await client.restartPeers(within: Self.startLimit)
-    }
+      choices.dns ?? site.survey.adapter ?? .none, zones: zones,
+      configMaps: site.survey.dnsConfigMaps(choices.platform))
+    if choices.dns == nil { try await client.editOpenShiftDNS(zones: zones) }
   }
 
   // MARK: - Peers
@@ -215,10 +158,8 @@ public struct Installation: Sendable {
   ///
   /// - Parameter seeds: the addresses of the ClusterSet's peers; `nil` if it has none yet.
   private func invite(_ sites: [Site], _ genesis: Genesis, seeds: [String]?) async throws {
-    let addresses = try await inOrder(sites) { site in
-      let found = try await SiteExposure(site, request, progress).expose(try manifests(site))
-      try await site.client.apply(try options(site, found: found))
-      return found
+    let addresses = try await inOrder(sites) {
+      try await SiteExposure($0, request, progress).expose()
     }
     _ = try await inOrder(Array(sites.enumerated())) { index, site in
       guard !site.isJoined else { return }
@@ -402,16 +343,18 @@ public struct Installation: Sendable {
   }
 
   private func finish(_ genesis: Genesis, _ sites: [Site]) {
+    let names = sites.map(\.cluster).joined(separator: ", ")
+    session.print("\(names): \(session.output(.good, "installed")) in \(progress.elapsed)\n")
+    guard let slice = request.slice else { return }
     let key = (try? session.keyPath()) ?? ""
     session.print(
       """
-      \(sites.map(\.cluster).joined(separator: ", ")): \(session.output(.good, "installed")) in \(progress.elapsed)
 
-      Your root key is \(key). Copy its folder to a safe place: without the key, nothing in
+      Your root key is \(key). Copy it to a safe place: without the key, nothing in
       \(genesis.name) can be changed any more. Move root-2.key from there to offline storage: it replaces a stolen root key.
 
       Next, in each cluster:
-        kubectl label namespace NAME starling.dev/slice=\(request.slice)
+        kubectl label namespace NAME starling.dev/slice=\(slice)
       Then create a ServiceExport with the name of a Service. Other clusters reach it as
         SERVICE.NAME.svc.clusterset.local
 

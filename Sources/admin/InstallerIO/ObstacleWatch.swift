@@ -49,7 +49,7 @@ actor ObstacleWatch {
     }
   }
 
-  private static func obstacles(in client: ClusterClient) async throws -> [Obstacle] {
+  static func obstacles(in client: ClusterClient) async throws -> [Obstacle] {
     let home = ClusterSurvey.namespace
     var objects: [InstallObject] = []
     for type in ObstacleSearch.types {

@@ -118,28 +118,21 @@ extension ClusterClient {
     guard response.isSuccess else { throw failure(response.failure, "scale \(id)") }
   }
 
-  /// Lets every node forward to the peers if a peer can move to a node whose port is not among `addresses`.
+  /// A StatefulSet never replaces a Pod that is not ready, not even to undo the change that broke it.
   ///
-  /// Otherwise the policy `Local` stays. With it the port of a living node never leads to a peer on a dead one.
-  func forwardIfNeeded(at addresses: [String], _ known: PeerAddresses) async throws {
-    guard let service = try await get(.services, PeerSet.key),
-      known.needForwarding(at: addresses, of: service)
-    else { return }
-    try await patch(
-      ObjectID(.services, PeerSet.key), ["spec": ["externalTrafficPolicy": "Cluster"]])
-  }
-
-  /// Restarts one peer after the other. A peer that was ready is ready again before the next one stops.
-  func restartPeers(within limit: Duration) async throws {
-    let all = try await peerPods()
-    for old in all {
-      try await delete(.pods, old.key)
-      guard old.isReady, old.key != all.last?.key else { continue }
-      _ = try await wait(limit) { () async throws -> Bool? in
-        let new = try await get(.pods, old.key)
-        return new?.uid != old.uid && new?.isReady == true ? true : nil
-      }
+  /// - Returns: false if its controller has not yet seen the newest template.
+  @discardableResult
+  func replaceStuckPeers() async throws -> Bool {
+    guard let set = try await get(.statefulSets, PeerSet.key),
+      set.status["observedGeneration"]?.integer == set.generation
+    else { return false }
+    for pod in try await peerPods()
+    where pod.ownerUID == set.uid && !pod.isReady
+      && pod.labels["controller-revision-hash"] != set.status["updateRevision"]?.string
+    {
+      try await delete(.pods, pod.key)
     }
+    return true
   }
 
   /// Ends the deletion of Starling's Pods on nodes that are not ready. Only the kubelet would end it otherwise.
@@ -147,14 +140,20 @@ extension ClusterClient {
     let ending = try await list(.pods, namespace: ClusterSurvey.namespace).filter {
       $0.isTerminating && ($0.name.hasPrefix("starling-") || Ownership.isApplied($0))
     }
-    for pod in ending where try await isOnDownNode(pod) {
-      let id = ObjectID(.pods, pod.key)
-      let options: JSON = [
-        "apiVersion": "v1", "kind": "DeleteOptions", "gracePeriodSeconds": 0,
-        "preconditions": ["uid": .string(pod.uid)],
-      ]
-      _ = try await send(
-        APIRequest(.delete, path: APIPath.object(id), body: options), "delete \(id)")
+    for pod in ending where try await isOnDownNode(pod) { try? await deleteByForce(pod) }
+  }
+
+  /// Deletes this very Pod without waiting for its kubelet.
+  func deleteByForce(_ pod: KubernetesObject) async throws {
+    let id = ObjectID(.pods, pod.key)
+    let options: JSON = [
+      "apiVersion": "v1", "kind": "DeleteOptions", "gracePeriodSeconds": 0,
+      "preconditions": ["uid": .string(pod.uid)],
+    ]
+    let response = try await send(
+      APIRequest(.delete, path: APIPath.object(id), body: options), "delete \(id)")
+    guard response.isSuccess || [404, 409].contains(response.status) else {
+      throw failure(response.failure, "delete \(id)")
     }
   }
 

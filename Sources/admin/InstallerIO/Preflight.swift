@@ -4,7 +4,6 @@ internal import Base
 internal import Host
 internal import Installer
 internal import Kubernetes
-internal import Manifests
 internal import Operator
 internal import Replication
 
@@ -23,8 +22,8 @@ struct Preflight: Sendable {
         "there are more names of clusters than contexts",
         fix: "Give one --cluster for each --context.")
     }
-    let dns = try request.adapter()
-    if let problem = request.choices.problem {
+    let choices = request.choices
+    if let problem = choices.platform.problem {
       throw AdminError.usage("\(problem.what)", fix: "\(problem.fix)")
     }
     var sites = try await survey()
@@ -33,6 +32,12 @@ struct Preflight: Sendable {
     let member = try await findMember(sites, genesis)
     let roster = member?.roster ?? genesis.map { session.rememberedRoster(of: $0) } ?? NameRoster()
     try name(&sites, roster)
+    for (index, site) in sites.enumerated() {
+      sites[index].plan = InstallPlan(
+        installing: try .embedded(),
+        request.choices(for: site.cluster, request.mode == .install ? .start : .forecast),
+        in: site.survey, force: request.force)
+    }
 
     let claims = sites.map { $0.claim(in: roster) }
     let advice = NameAdvice(
@@ -43,13 +48,14 @@ struct Preflight: Sendable {
     var lines: [String] = []
     for (site, claim) in zip(sites, claims) {
       var problems = site.survey.problems(
-        storageClass: request.storageClass, dns: dns, choices: request.choices)
-      if request.images.folder != nil { problems += site.survey.loadProblems }
+        storageClass: choices.storageClass, dns: choices.dns, choices: choices.platform)
+      if choices.images.folder != nil { problems += site.survey.loadProblems }
       if request.isChecked { problems += site.survey.checkProblems }
       let ofName = isCutOff ? nil : advice.problem(of: claim, context: site.client.context)
       if let problem = clusterSetProblem(site, genesis) ?? ofName ?? releaseProblem(site) {
         problems.append(problem)
       }
+      if problems.isEmpty { problems = site.plan?.problems ?? [] }
       lines += problems.map { "\(site.client.context): \($0.what)\n  \($0.fix)" }
     }
     if let genesis, isCutOff { try refuseCutOff(sites, lines, genesis, roster, advice) }
@@ -58,16 +64,19 @@ struct Preflight: Sendable {
         .failed, "\(lines: lines.joined(separator: "\n"))", fix: "Nothing was changed.")
     }
     for site in sites {
-      progress.found(site, dns: dns)
+      progress.found(site, dns: choices.dns)
       for note in notes(on: site) { progress.step("\(site.client.context): \(note)") }
     }
     return (sites, member)
   }
 
   private func notes(on site: Site) -> [String] {
-    var notes = site.survey.adaptations(request.choices)
-    guard !request.usesVolumes(in: site) else { return notes }
-    let isChosen = !request.wantsVolumes || site.survey.facts.statefulSet != nil
+    let choices = request.choices
+    var notes = site.survey.adaptations(choices.platform)
+    guard
+      !site.survey.usesVolumes(storageClass: choices.storageClass, isWanted: choices.wantsVolumes)
+    else { return notes }
+    let isChosen = !choices.wantsVolumes || site.survey.facts.statefulSet != nil
     let reason = (isChosen ? nil : site.survey.obstacleOfVolumes).map { "\($0), so " } ?? ""
     notes.append(
       "\(reason)the peers have no volume; Secrets keep their identity and the signed changes")
@@ -80,16 +89,14 @@ struct Preflight: Sendable {
       clients.append(ClusterClient(context, try session.clusterAccess(context)))
     }
     let sites = try await inOrder(clients) { client in
-      let facts = try await client.facts()
-      let running = ClusterSurvey(facts).peers
-      let set = try EmbeddedManifests.set(
-        request.images.names(
-          defaultRegistry: running.image == nil ? Manifests.registry : running.registry))
-      return Site(
-        client: client, cluster: "",
-        survey: try await client.trying(
-          set, ClusterSurvey(facts), loads: request.images.folder != nil),
-        presence: try await session.presence(in: client, facts))
+      var facts = try await client.facts()
+      let presence = try await session.presence(in: client, facts)
+      presence.complete(&facts)
+      let (release, survey) = (try Release.embedded(), ClusterSurvey(facts))
+      let tried = try await client.trying(
+        release.with(survey.images(request.choices, of: release)), survey,
+        loads: request.choices.images.folder != nil)
+      return Site(client: client, cluster: "", survey: tried, presence: presence)
     }
     for (index, site) in sites.enumerated() {
       guard let other = sites[..<index].first(where: { $0.survey.isSameCluster(as: site.survey) })
@@ -109,7 +116,7 @@ struct Preflight: Sendable {
       _ = try session.signingKey()
     } catch {
       // A dry run works without the key.
-      guard request.isDryRun else { throw error }
+      guard request.mode != .install else { throw error }
       return nil
     }
     if let found = await session.member(of: genesis) { return found }
@@ -171,7 +178,7 @@ struct Preflight: Sendable {
     let taken = sites.filter { $0.claim(in: roster).obstacle == .taken }.map {
       "\($0.client.context): the name \($0.cluster) belongs to another cluster"
     }
-    if request.isDryRun, taken.isEmpty {
+    if request.mode != .install, taken.isEmpty {
       return progress.step("no peer of \(genesis.name) was asked whether the names are free")
     }
     let names = Set(roster.peers.map(\.cluster)).sorted().joined(separator: ", ")
@@ -191,24 +198,5 @@ struct Preflight: Sendable {
 extension [Site] {
   fileprivate func holds(_ key: PublicKey) -> Bool {
     contains { $0.presence.identity.keys.contains(key) }
-  }
-}
-
-extension InstallRequest {
-  func usesVolumes(in site: Site) -> Bool {
-    site.survey.usesVolumes(storageClass: storageClass, isWanted: wantsVolumes)
-  }
-
-  func adapter() throws(AdminError) -> ClusterDNSPlanner.Adapter? {
-    guard let dns else { return choices.dnsConfigMap == nil ? nil : .coredns }
-    guard let adapter = ClusterDNSPlanner.Adapter(rawValue: dns) else {
-      let names = ClusterDNSPlanner.Adapter.allCases.map(\.rawValue).joined(separator: ", ")
-      throw .usage("--dns \(dns) is not known", fix: "Allowed: \(names).")
-    }
-    guard choices.dnsConfigMap == nil || adapter == .coredns || adapter == .custom else {
-      throw .usage(
-        "--dns \(dns) edits no Corefile, and --dns-config-map names one", fix: "Leave one out.")
-    }
-    return adapter
   }
 }

@@ -54,6 +54,11 @@ struct Presence: Sendable {
   /// Returns the keys in a Pod's entry of the Secret; none until its peer has joined.
   func savedKeys(of pod: ObjectKey) -> Set<PublicKey> { saved[PeerSet.entry(of: pod)] ?? [] }
 
+  /// Adds what only the peers and their Secret can say.
+  func complete(_ facts: inout ClusterFacts) {
+    (facts.peerRelease, facts.isMember) = (status?.version, !identity.keys.isEmpty)
+  }
+
   private static func bytes(_ json: JSON?) -> [UInt8]? {
     json?.string.flatMap { Base64.decode($0) }
   }

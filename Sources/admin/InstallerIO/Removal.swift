@@ -15,6 +15,8 @@ public struct Removal: Sendable {
   /// Leaves the membership where no other cluster's peer can be asked.
   let force: Bool
   let isConfirmed: Bool
+  /// Prints the plan, and changes nothing.
+  let showsPlan: Bool
   private let progress: InstallProgress
 
   static let leaveLimit: Duration = .seconds(30)
@@ -31,8 +33,10 @@ public struct Removal: Sendable {
   }
 
   public init(
-    _ session: AdminSession, context: String, cluster: String?, force: Bool, isConfirmed: Bool
+    _ session: AdminSession, context: String, cluster: String?, force: Bool, isConfirmed: Bool,
+    showsPlan: Bool
   ) {
+    self.showsPlan = showsPlan
     self.session = session
     self.context = context
     self.cluster = cluster
@@ -43,25 +47,30 @@ public struct Removal: Sendable {
 
   public func run() async throws {
     let client = ClusterClient(context, try session.clusterAccess(context))
-    let survey = ClusterSurvey(try await client.facts())
-    try check(survey)
+    var facts = try await client.facts()
+    try check(facts)
+    facts.deployments = try await client.list(.deployments)
+    let survey = ClusterSurvey(facts)
     if let problem = survey.elsewhereProblem { throw client.refusal(problem) }
     let found = try await session.presence(in: client, survey.facts)
     let plan = try await plan(client, found)
+    let removal = InstallPlan(removing: plan?.claim.name ?? found.identity.name, in: survey)
+    guard !showsPlan else { return progress.show(removal, in: context, then: departure(plan)) }
+    progress.announce(removal, in: context)
     try session.confirm(question(plan), isConfirmed: isConfirmed)
 
-    var cleanup = ClusterCleanup(client, survey, progress)
     if let plan { try await leave(plan) }
-    try await cleanup.stop()
-    // The Secret says whose the cluster is, so it goes only after its membership.
-    if let plan { try await endMembership(plan, found) }
-    try await cleanup.delete()
+    var executor = PlanExecutor(client, survey, progress)
+    try await executor.run(removal) { step in
+      // The Secret says whose the cluster is, so it goes only after its membership.
+      if let plan, step == .remove(.data) { try await endMembership(plan, found) }
+    }
 
     if let remark = remark(plan, found) { session.note(remark) }
     let removed = session.output(.good, "removed")
     if let plan, plan.departure == .cluster, plan.other != nil || plan.isLast {
       session.print("\(plan.claim.name): \(removed) in \(progress.elapsed)\n")
-    } else if cleanup.hasChanged {
+    } else if executor.cleanup.hasChanged {
       session.print("\(context): Starling's objects were \(removed) in \(progress.elapsed)\n")
     } else {
       session.print("\(context): Starling is not installed there\n")
@@ -70,8 +79,7 @@ public struct Removal: Sendable {
 
   // MARK: - Before anything is changed
 
-  private func check(_ survey: ClusterSurvey) throws(AdminError) {
-    let facts = survey.facts
+  private func check(_ facts: ClusterFacts) throws(AdminError) {
     guard facts.missingRights.isEmpty else {
       throw AdminError(
         .failed,
@@ -122,6 +130,15 @@ public struct Removal: Sendable {
       )
     }
     return Plan(claim: claim, departure: departure, own: own, other: other, isLast: isLast)
+  }
+
+  private func departure(_ plan: Plan?) -> [String] {
+    guard let plan else { return [] }
+    return switch plan.departure {
+    case .cluster: ["take the cluster \(plan.claim.name) out of its slices and the ClusterSet"]
+    case .peers(let keys): ["revoke \(Self.fingerprints(keys))"]
+    case .stays, .unknown: []
+    }
   }
 
   private func question(_ plan: Plan?) -> String {

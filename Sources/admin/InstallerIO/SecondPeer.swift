@@ -29,6 +29,20 @@ struct SecondPeer: Sendable {
     self.progress = progress
   }
 
+  /// Returns the signer of a command that is not otherwise in need of a key.
+  ///
+  /// - Parameter mayPrompt: allows a question for the key's passphrase.
+  func signer(_ session: AdminSession, _ found: Presence, mayPrompt: Bool) async throws -> Signer {
+    guard let genesis = try session.genesis(), genesis.id == found.clusterSet?.id else {
+      throw AdminError(.failed, "\(session.context.path) does not name the cluster's ClusterSet")
+    }
+    if !mayPrompt { try session.unlockWithoutPrompt() }
+    guard let member = await session.member(in: client, of: genesis) else {
+      throw AdminError(.unreachable, "its peer does not answer requests of your key")
+    }
+    return (try await session.pinning(member), member)
+  }
+
   // MARK: - Adding
 
   /// Brings the cluster to two admitted peers if two nodes can run one. A failure is a warning, because one peer works.

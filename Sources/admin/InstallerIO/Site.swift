@@ -10,10 +10,12 @@ struct Site: Sendable {
   var cluster: String
   var survey: ClusterSurvey
   var presence: Presence
+  var plan: InstallPlan?
   let watch = ObstacleWatch()
 
   var address: PeerAddress { .kubernetes(context: client.context) }
   var isJoined: Bool { presence.status?.phase == .joined }
+  var restartsPods: Bool { isJoined && plan?.restarts.isEmpty == false }
 
   /// Of the peer that runs.
   var record: InstallRecord? {

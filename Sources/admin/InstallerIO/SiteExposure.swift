@@ -8,7 +8,7 @@ internal import Kubernetes
 /// It reads the site's obstacles, so it has to run inside `watching`.
 struct SiteExposure: Sendable {
   private let site: Site
-  private let request: InstallRequest
+  private let choices: InstallChoices
   private let progress: InstallProgress
 
   /// For an address from a controller that is known to be there.
@@ -18,12 +18,12 @@ struct SiteExposure: Sendable {
 
   init(_ site: Site, _ request: InstallRequest, _ progress: InstallProgress) {
     self.site = site
-    self.request = request
+    choices = request.choices(for: site.cluster, .waiting)
     self.progress = progress
   }
 
   private var client: ClusterClient { site.client }
-  private var exposure: Exposure { Exposure(site.survey.facts, request.exposure) }
+  private var exposure: Exposure { Exposure(site.survey.facts, choices.exposure) }
   private var addresses: PeerAddresses { PeerAddresses(site.survey.facts) }
 
   // MARK: - Peers
@@ -32,28 +32,32 @@ struct SiteExposure: Sendable {
   ///
   /// The peers have to be started already: with the traffic policy `Local`, the ServiceLB of k3s gives a Service only the
   /// addresses of nodes that have an endpoint (`getStatus` in pkg/cloudprovider/servicelb.go).
-  ///
-  /// - Parameter manifests: as they were applied.
-  func expose(_ manifests: ManifestSet) async throws -> [String] {
-    let fixed = addresses.fixed(given: request.addresses)
+  func expose() async throws -> [String] {
+    var choices = choices
+    let fixed = addresses.fixed(given: choices.addresses)
     let service =
       fixed == nil && exposure.awaitsBalancer
-      ? try await waitForBalancer(manifests) : try await peerService()
-    let balanced = PeerAddresses.balanced(of: service)
-    let found = fixed ?? (balanced.isEmpty ? addresses.onNodes(of: service) : balanced)
+      ? try await waitForBalancer(&choices) : try await peerService()
+    let found = fixed ?? addresses.found(at: service)
     guard !found.isEmpty else {
       throw AdminError(
         .failed, "\(client.context): the Service \(service.key) has no address and no NodePort",
         fix: "Give --service-type NodePort, or --address HOST:PORT with this --context alone.")
     }
-    try await client.forwardIfNeeded(at: found, addresses)
+    choices.stage = .exposed
+    try await apply(choices)
     progress.step("\(client.context): other clusters reach it at \(found.joined(separator: ", "))")
-    if exposure.balancesGateways(peers: service, isFixed: fixed != nil) {
-      try await client.apply(exposure.gatewayService)
-    } else if try await client.delete(.services, Exposure.gateways) {
-      progress.step("\(client.context): deleted the load balancer of its gateways")
-    }
     return found
+  }
+
+  /// Plans again with what the load balancer has shown. The first plan of the command has judged the edits and the nodes.
+  private func apply(_ choices: InstallChoices) async throws {
+    var choices = choices
+    choices.keepsTag = true
+    let survey = try await client.refreshing(site.survey)
+    var executor = PlanExecutor(client, survey, progress)
+    try await executor.run(
+      InstallPlan(installing: try .embedded(), choices, in: survey, force: true))
   }
 
   private func peerService() async throws -> KubernetesObject {
@@ -66,7 +70,7 @@ struct SiteExposure: Sendable {
   }
 
   /// Returns the peers' Service once it has an address, or once node ports have to do.
-  private func waitForBalancer(_ manifests: ManifestSet) async throws -> KubernetesObject {
+  private func waitForBalancer(_ choices: inout InstallChoices) async throws -> KubernetesObject {
     let start = ContinuousClock.now
     var running: ContinuousClock.Instant?
     var isTCPOnly = false
@@ -74,8 +78,11 @@ struct SiteExposure: Sendable {
       let service = try await peerService()
       guard PeerAddresses.balanced(of: service).isEmpty else { return service }
       let obstacle = await final(of: service.key).first { !(isTCPOnly && $0.isAboutProtocols) }
-      if obstacle?.isAboutProtocols == true, request.exposure.protocols == nil {
-        try await dropUDP(manifests)
+      if obstacle?.isAboutProtocols == true, choices.exposure.protocols == nil {
+        choices.exposure.protocols = .tcp
+        try await apply(choices)
+        progress.step(
+          "\(client.context): its load balancer takes one protocol, so the peers use TCP")
         isTCPOnly = true
         continue
       }
@@ -111,14 +118,6 @@ struct SiteExposure: Sendable {
     return false
   }
 
-  private func dropUDP(_ manifests: ManifestSet) async throws {
-    var (choices, set) = (request.exposure, manifests)
-    choices.protocols = .tcp
-    Exposure(site.survey.facts, choices).adapt(&set)
-    try await client.apply(set.objects.filter { $0.id == ObjectID(.services, PeerSet.key) })
-    progress.step("\(client.context): its load balancer takes one protocol, so the peers use TCP")
-  }
-
   // MARK: - Gateways
 
   /// Waits for the address of the gateways' Service, if there is one. Without the flag that asks for it, a failure is a
@@ -138,10 +137,14 @@ struct SiteExposure: Sendable {
       return progress.step(
         "\(client.context): its gateways share the load balancer \(hosts.joined(separator: ", "))")
     }
-    guard request.exposure.gatewayType == nil else {
+    guard choices.exposure.gatewayType == nil else {
       throw noAddress(Exposure.gateways, obstacle, instead: "--gateway-type NodePort")
     }
-    if obstacle != nil { try await client.delete(.services, Exposure.gateways) }
+    if obstacle != nil {
+      var choices = choices
+      (choices.exposure.gatewayType, choices.stage) = (.nodePort, .exposed)
+      try await apply(choices)
+    }
     progress.step(
       "\(client.context): warning: its gateways got no load balancer\(Self.cause(obstacle)); using NodePorts"
     )

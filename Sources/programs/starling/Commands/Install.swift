@@ -1,5 +1,6 @@
 import Admin
 import ArgumentParser
+import Installer
 import InstallerIO
 import Slices
 
@@ -10,7 +11,7 @@ struct Install: AsyncParsableCommand {
       Checks all clusters, applies Starling's objects, and detects addresses and DNS. It creates a ClusterSet, \
       or joins the one in your context file, and sends a test request between all clusters. A cluster gets two \
       peers if two of its nodes can run one. After a failure, or after a cluster has grown, run the same command \
-      again. It keeps the choices of an earlier install that no flag changes.
+      again. It keeps the choices of an earlier install that no flag changes, and your edits of its objects.
 
       A cluster is known by the UID of its namespace kube-system. A name that another cluster has is refused: \
       give another with --cluster, or free it with `starling replace`.
@@ -18,6 +19,7 @@ struct Install: AsyncParsableCommand {
       Example:
         starling install --context eu --context us
         starling install --context third                 # later: a third cluster
+        starling install --context eu --plan             # print what would change
         starling install --context eu --dry-run          # print the objects
 
       The images come from a registry, or from the folder that `deploy/release` made:
@@ -70,6 +72,12 @@ struct Install: AsyncParsableCommand {
     help: "Print the objects and change nothing. Without --context: only the common objects.")
   var dryRun = false
 
+  @Flag(help: "Print the plan and change nothing.")
+  var plan = false
+
+  @Flag(help: "Go on although an edit is lost, a node is down or tunnels are lost.")
+  var force = false
+
   @Flag(help: "Skip the test requests between the clusters.")
   var noCheck = false
 
@@ -83,6 +91,7 @@ struct Install: AsyncParsableCommand {
       throw ValidationError(
         "Name a cluster with --context; `kubectl config get-contexts` shows them.")
     }
+    guard !plan || !dryRun else { throw ValidationError("Give --plan or --dry-run, not both.") }
     guard address.isEmpty || context.count == 1 else {
       throw ValidationError("--address is for one --context.")
     }
@@ -97,15 +106,17 @@ struct Install: AsyncParsableCommand {
     if let storageClass, !storageClass.isEmpty, !NameRules.isDomain(storageClass) {
       throw ValidationError("--storage-class takes lower-case letters, digits, dashes and dots.")
     }
-    var installation = Installation(
-      try common.session(),
-      InstallRequest(
-        contexts: context, clusters: cluster, clusterSet: name, images: images.source,
-        storageClass: storageClass, wantsVolumes: !noVolume, addresses: address, dns: dns,
-        exposure: try platform.exposure(), choices: try platform.choices(), slice: slice,
-        isDryRun: dryRun,
-        isEncrypted: !noPassphrase, isChecked: !noCheck,
-        arguments: Array(CommandLine.arguments.drop { $0 != "install" }.dropFirst())))
+    var request = InstallRequest(contexts: context, clusters: cluster)
+    request.choices.images = images.source
+    (request.choices.storageClass, request.choices.wantsVolumes) = (storageClass, !noVolume)
+    (request.choices.addresses, request.choices.dns) = (address, try platform.adapter(dns))
+    request.choices.exposure = try platform.exposure()
+    request.choices.platform = try platform.choices()
+    (request.clusterSet, request.slice, request.force) = (name, slice, force)
+    request.mode = dryRun ? .showObjects : plan ? .showPlan : .install
+    (request.isEncrypted, request.isChecked) = (!noPassphrase, !noCheck)
+    request.arguments = Array(CommandLine.arguments.drop { $0 != "install" }.dropFirst())
+    var installation = Installation(try common.session(), request)
     try await installation.run()
   }
 }
@@ -120,6 +131,7 @@ struct Uninstall: AsyncParsableCommand {
       an installation that Helm made.
 
       Example:
+        starling uninstall --context us --plan
         starling uninstall --context us
       """)
 
@@ -134,6 +146,9 @@ struct Uninstall: AsyncParsableCommand {
   @Flag(help: "Continue if no other cluster is reachable. The cluster then stays admitted.")
   var force = false
 
+  @Flag(help: "Print the plan and change nothing.")
+  var plan = false
+
   @Flag(name: [.customShort("y"), .long], help: "Do not ask for confirmation.")
   var yes = false
 
@@ -141,7 +156,8 @@ struct Uninstall: AsyncParsableCommand {
 
   func run() async throws {
     try await Removal(
-      try common.session(), context: context, cluster: cluster, force: force, isConfirmed: yes
+      try common.session(), context: context, cluster: cluster, force: force, isConfirmed: yes,
+      showsPlan: plan
     ).run()
   }
 }

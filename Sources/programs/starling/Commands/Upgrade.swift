@@ -1,5 +1,6 @@
 import Admin
 import ArgumentParser
+import Installer
 import InstallerIO
 
 struct Upgrade: AsyncParsableCommand {
@@ -8,7 +9,7 @@ struct Upgrade: AsyncParsableCommand {
     discussion: """
       Replaces the node agents, the peers, and then one gateway at a time. If a new Pod cannot run, or the \
       tunnels to another cluster are lost for 30 s, it restores the previous release and stops. It refuses \
-      a release that cannot work beside those of the other clusters. The images come from the registry that the cluster uses now.
+      a release that cannot work beside those of the other clusters. The images come from the registry that the cluster uses now. Settings and your edits of the objects stay.
 
       A cluster with one peer then gets a second one, if two nodes can run a peer and your key can admit it. \
       Without such a key the upgrade succeeds with a warning.
@@ -26,8 +27,12 @@ struct Upgrade: AsyncParsableCommand {
 
   @Flag(
     help:
-      "Ignore the versions of other clusters, edited policies, lost tunnels and a changed context.")
+      "Ignore the versions of other clusters, edits that cannot stay, lost tunnels and a changed context."
+  )
   var force = false
+
+  @Flag(help: "Print the plan and change nothing.")
+  var plan = false
 
   @Flag(help: "Ask for the key's passphrase, to admit a second peer or to revoke it in a rollback.")
   var askPassphrase = false
@@ -36,7 +41,7 @@ struct Upgrade: AsyncParsableCommand {
   @OptionGroup var common: SessionOptions
 
   func validate() throws {
-    guard !rollback || images.source == ImageSource() else {
+    guard !rollback || images.source == ImageChoice() else {
       throw ValidationError(
         "--rollback restores the previous images: leave out --registry, --tag and --from.")
     }
@@ -47,6 +52,6 @@ struct Upgrade: AsyncParsableCommand {
       try common.session(), contexts: context, to: rollback ? .previous : .release(images.source),
       force: force, mayPrompt: askPassphrase,
       arguments: Array(CommandLine.arguments.drop { $0 != "upgrade" }.dropFirst())
-    ).run()
+    ).run(showsPlan: plan)
   }
 }

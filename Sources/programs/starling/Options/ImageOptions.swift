@@ -1,5 +1,5 @@
 import ArgumentParser
-import InstallerIO
+import Installer
 
 /// Where `install` and `upgrade` get the images.
 struct ImageOptions: ParsableArguments {
@@ -9,7 +9,10 @@ struct ImageOptions: ParsableArguments {
       valueName: "registry"))
   var registry: String?
 
-  @Option(help: ArgumentHelp("The images' tag. Default: this release.", valueName: "tag"))
+  @Option(
+    help: ArgumentHelp(
+      "The images' tag. Default: this release; a later install keeps the installed tag.",
+      valueName: "tag"))
   var tag: String?
 
   @Option(
@@ -18,7 +21,7 @@ struct ImageOptions: ParsableArguments {
       valueName: "folder"))
   var from: String?
 
-  var source: ImageSource { ImageSource(registry: registry, tag: tag, folder: from) }
+  var source: ImageChoice { ImageChoice(registry: registry, tag: tag, folder: from) }
 
   func validate() throws {
     guard from == nil || registry == nil else {

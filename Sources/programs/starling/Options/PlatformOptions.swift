@@ -1,5 +1,7 @@
+import Admin
 import ArgumentParser
 import Installer
+import Operator
 import Slices
 
 /// The flags of `starling install` that override what it detects about a platform.
@@ -102,6 +104,20 @@ struct PlatformOptions: ParsableArguments {
     out.cniConfFolder = cniConfDir
     out.allowedAnnotations = allowAnnotation
     return out
+  }
+
+  /// Returns the adapter that `--dns` or `--dns-config-map` names.
+  func adapter(_ dns: String?) throws(AdminError) -> ClusterDNSPlanner.Adapter? {
+    guard let dns else { return dnsConfigMap == nil ? nil : .coredns }
+    guard let adapter = ClusterDNSPlanner.Adapter(rawValue: dns) else {
+      let names = ClusterDNSPlanner.Adapter.allCases.map(\.rawValue).joined(separator: ", ")
+      throw .usage("--dns \(dns) is not known", fix: "Allowed: \(names).")
+    }
+    guard dnsConfigMap == nil || adapter == .coredns || adapter == .custom else {
+      throw .usage(
+        "--dns \(dns) edits no Corefile, and --dns-config-map names one", fix: "Leave one out.")
+    }
+    return adapter
   }
 
   private static func choice<Choice: CaseIterable & RawRepresentable<String>>(

@@ -22,13 +22,11 @@ public struct CNIFolders: Hashable, Sendable {
 }
 
 extension ClusterSurvey {
-  /// Returns the folders that the user named, or else those of the running agents, or else the platform's.
+  /// Returns the folders that the user named, or else the installed ones, or else the platform's.
   public func cniFolders(_ choices: PlatformChoices) -> CNIFolders {
-    let command = facts.agents?.containers.first?["command"]?.array?.compactMap(\.string) ?? []
-    func running(_ flag: String) -> String? { command.drop { $0 != flag }.dropFirst().first }
+    let known = installed.cni ?? platformFolders
     return CNIFolders(
-      conf: choices.cniConfFolder ?? running("--cni-conf") ?? platformFolders.conf,
-      bin: choices.cniBinFolder ?? running("--cni-bin") ?? platformFolders.bin)
+      conf: choices.cniConfFolder ?? known.conf, bin: choices.cniBinFolder ?? known.bin)
   }
 
   private var platformFolders: CNIFolders {

@@ -4,8 +4,8 @@ public import Kubernetes
 /// The addresses, as `host:port`, at which other clusters reach the peers of one cluster.
 public struct PeerAddresses: Hashable, Sendable {
   /// The option that lets peers follow the addresses of their Service.
-  private static let serviceOption = "STARLING_KUBERNETES_ADVERTISE_SERVICE"
-  private static let addressOption = "STARLING_ADVERTISE"
+  static let serviceOption = "STARLING_KUBERNETES_ADVERTISE_SERVICE"
+  static let addressOption = "STARLING_ADVERTISE"
   /// Nodes whose ports other clusters try, in a cluster without a load balancer. Peers use no more addresses than
   /// `ReachableAddresses.limit`.
   private static let nodeLimit = 8
@@ -43,21 +43,10 @@ public struct PeerAddresses: Hashable, Sendable {
     return earlier.allSatisfy(balanced.contains) ? nil : earlier
   }
 
-  /// Returns the peers' options with the one that lets them follow their Service.
-  public static func following(_ options: InstallObject) -> InstallObject {
-    var out = options
-    out.object.json["data"]?[serviceOption] = .string(PeerSet.key.name)
-    return out
-  }
-
-  /// Returns whether running peers have to restart for new options. Peers that follow their Service need no restart for
-  /// an address.
-  public func needRestart(for options: InstallObject) -> Bool {
-    var new = options.object.json["data"]?.texts ?? [:]
-    if new[Self.serviceOption] != nil {
-      new[Self.addressOption] = facts.options[Self.addressOption]
-    }
-    return new != facts.options
+  /// Returns the addresses of a Service whose wait for a load balancer has ended.
+  public func found(at service: KubernetesObject) -> [String] {
+    let balanced = Self.balanced(of: service)
+    return balanced.isEmpty ? onNodes(of: service) : balanced
   }
 
   /// Returns the addresses at a load balancer, once it has given the Service one.

@@ -1,19 +1,27 @@
+internal import API
 internal import Base
 internal import Host
 internal import Installer
 internal import Manifests
 
-/// Reads the manifests that are part of the program.
-enum EmbeddedManifests {
-  static func set(_ images: ManifestSet.Images) throws -> ManifestSet {
+extension Release {
+  private static let embeddedOnce = Result { try read() }
+
+  /// The manifests that are part of the program.
+  static func embedded() throws -> Release { try embeddedOnce.get() }
+
+  private static func read() throws -> Release {
     var files: [String: [JSON]] = [:]
     for (name, bytes) in Manifests.files { files[name] = try documents(bytes, name) }
     let kustomization = try documents(Manifests.kustomization, "kustomization.yaml")
-    return try ManifestSet(kustomization: kustomization[0], files: files, images: images)
+    return Release(
+      version: StarlingVersion.current,
+      objects: try ManifestSet(kustomization: kustomization[0], files: files).objects,
+      serviceTypes: try markedServiceTypes(), registry: Manifests.registry)
   }
 
   /// The types of the Multi-Cluster Services API, with a mark: what was made here goes again.
-  static func serviceTypes() throws -> [InstallObject] {
+  private static func markedServiceTypes() throws -> [InstallObject] {
     try Manifests.serviceTypes.flatMap { bytes in
       try documents(bytes, "mcs-api").compactMap { document in
         var document = document

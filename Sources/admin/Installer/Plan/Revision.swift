@@ -19,9 +19,12 @@ public struct Revision: Hashable, Sendable {
     self.objects = objects
   }
 
-  /// Takes objects as the API server returns them, without the fields that the server or a scaling admin owns.
+  /// Takes objects as the API server returns them, without the fields that the server or a scaling admin owns. Objects
+  /// that hold only settings are left out.
   public init(live: [InstallObject]) {
-    objects = live.filter { !Self.kept.contains($0.type) }.map { item in
+    let ofSettings = [InstallSettings.optionsMap, Release.gatewayService]
+    objects = live.filter { !Self.kept.contains($0.type) && !ofSettings.contains($0.id) }.map {
+      item in
       var object = item.object.trimmed()
       let metadata = object.metadata
       object.json["metadata"] = .object([
@@ -74,56 +77,19 @@ public struct Revision: Hashable, Sendable {
     objects.contains { $0.id == ObjectID(.deployments, PeerSet.names) }
   }
 
-  /// The registry of the peers' image; `nil` if the image's name has none.
-  public var registry: String? {
-    image.flatMap { name in name.lastIndex(of: "/").map { String(name[..<$0]) } }
-  }
+  /// Whether the admission policy of this revision lets a peer edit the forwarding of reverse zones.
+  var knowsReverseZones: Bool { hasVariable("reverse", in: "starling-peer-dns") }
 
-  /// Returns this revision with the settings of `running` that belong to the cluster: the peers' volumes, which cannot
-  /// change, the resources of containers, and the type and traffic policy of Services.
-  ///
-  /// - Parameter hasOwnAddresses: keeps the selector of the peers' Service too, which then leads to one peer.
-  public func keepingSettings(of running: Revision, hasOwnAddresses: Bool = false) -> Revision {
-    Revision(
-      objects.map { item in
-        guard let live = running.objects.first(where: { $0.id == item.id })?.object else {
-          return item
-        }
-        let old = live.json
-        var item = item
-        if live.claimTemplates.isEmpty {
-          item.object.replaceClaimTemplates(
-            by: live.spec.at("template", "spec", "volumes")?.array ?? [])
-        }
-        if item.id == ObjectID(.services, PeerSet.key) {
-          for field in ["externalTrafficPolicy"] + (hasOwnAddresses ? ["selector"] : []) {
-            item.object.json["spec"]?[field] = live.spec[field]
-          }
-        }
-        let resources = item.object.containers.compactMap { $0["name"]?.string }.map {
-          "spec.template.spec.containers.[name=\($0)].resources"
-        }
-        for path in (["spec.volumeClaimTemplates", "spec.type"] + resources).compactMap(
-          FieldPath.init)
-        {
-          if let value = path.value(in: old) { _ = path.change(&item.object.json) { $0 = value } }
-        }
-        return item
-      })
-  }
+  /// Whether its peers keep the stand-ins of ordinary names.
+  var knowsStandIns: Bool { hasVariable("maySpan", in: Release.servicePolicy) }
 
-  /// Returns this saved revision with the peers' Service of `running`, so that a rollback changes no address. Only the
-  /// selector belongs to a release.
-  public func keepingExposure(of running: Revision) -> Revision {
-    let id = ObjectID(.services, PeerSet.key)
-    return Revision(
-      objects.map { item in
-        guard item.id == id, var live = running.objects.first(where: { $0.id == id }) else {
-          return item
-        }
-        live.object.json["spec"]?["selector"] = item.object.spec["selector"]
-        return live
-      })
+  var knowsSpreads: Bool { objects.contains { $0.id.key.name == "starling-spread" } }
+
+  private func hasVariable(_ name: String, in policy: String) -> Bool {
+    objects.contains { item in
+      item.id.key.name == policy
+        && (item.object.spec["variables"]?.array ?? []).contains { $0["name"]?.string == name }
+    }
   }
 }
 
@@ -151,12 +117,18 @@ extension KubernetesObject {
 
   /// Whether all Pods of a Deployment, DaemonSet or StatefulSet have its current template and are ready.
   public var isRolledOut: Bool {
-    func count(_ names: String...) -> Int64 {
-      names.lazy.compactMap { status[$0]?.integer }.first ?? 0
-    }
-    let wanted = spec["replicas"]?.integer ?? count("desiredNumberScheduled")
-    return count("observedGeneration") >= generation
-      && count("updatedReplicas", "updatedNumberScheduled") == wanted
-      && count("availableReplicas", "numberAvailable") == wanted
+    !isUpdating && count("availableReplicas", "numberAvailable") == wantedPods
+  }
+
+  /// Whether a workload lacks Pods of its current template.
+  var isUpdating: Bool {
+    count("observedGeneration") < generation
+      || count("updatedReplicas", "updatedNumberScheduled") != wantedPods
+  }
+
+  private var wantedPods: Int64 { spec["replicas"]?.integer ?? count("desiredNumberScheduled") }
+
+  private func count(_ names: String...) -> Int64 {
+    names.lazy.compactMap { status[$0]?.integer }.first ?? 0
   }
 }
