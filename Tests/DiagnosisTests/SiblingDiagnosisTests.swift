@@ -50,6 +50,15 @@ import Testing
     #expect(findings.map(\.message) == ["starling-0: 1 MiB left", "starling-1: 1 MiB left"])
   }
 
+  @Test mutating func aSilentClusterGetsARepairUnlessTheAskerIsCutOff() {
+    lose(2, 3)
+    #expect(findings.first?.withFaults([]).command == "")
+    #expect(findings.first?.withFaults(["it is gone"]).message.hasPrefix("it is gone; ") == true)
+    lose(4)
+    for index in 2...4 { members[index].silence.contact = .noAnswer }
+    #expect(findings.count == 2 && findings.allSatisfy { $0.advice.contains("asked peer first") })
+  }
+
   @Test mutating func oneLostPeerIsOneWarning() throws {
     lose(2)
     members[0].report?.fail(.gossipUDPBlocked, to: "b")
@@ -77,7 +86,7 @@ import Testing
     for part in ["none of its 2 peers", "b.example.org:7946", "no tunnel from c", "frozen"] {
       #expect(finding.message.contains(part))
     }
-    #expect(finding.severity == .error && finding.command.contains("--force"))
+    #expect(finding.severity == .error && finding.command == "starling repair --cluster b")
   }
 
   @Test mutating func aDeadGatewayIsFoundFromTheLivingSide() {

@@ -3,7 +3,6 @@
 `test_power_loss.py` has the loss of one node, and `deploy/bench failover` measures the seconds."""
 
 import json
-import subprocess
 
 import pytest
 
@@ -107,6 +106,7 @@ def test_the_cure_works_when_both_peers_were_on_the_lost_node(lab, eu):
         node.power_off()
     eventually(lambda: not workloads.ready(PEERS), WAIT_SECONDS, "Kubernetes marks the peers", 0.5)
     finding = eventually(lambda: installed.findings("us").get("PeerUnreachable"), WAIT_SECONDS, "the finding", 1)
-    subprocess.run(["env", f"KUBECONFIG={eu.kubeconfig}", "sh", "-c", finding["command"]], check=True)
+    assert f"is on the node {node.name}, which is down" in finding["message"]
+    assert installed.starling(*finding["command"].split()[1:]) == 0
     workloads.wait_until_ready(PEERS, 2)
     assert workloads.identities() == identities

@@ -149,7 +149,7 @@ struct Cure {
       "\(facts.chain?.fix(prefix: GatewayDevice.namePrefix, isIncoming: facts.hook != .output))"
     case .routeConflict: "ip route del \(facts.range)"
     case .sliceStalled: "kubectl describe slices.starling.dev \(facts.slice)"
-    case .rightsMissing, .crdMissing: "starling install \(Self.context)"
+    case .rightsMissing, .crdMissing: "starling repair --cluster \(cluster)"
     case .namespaceUnlabelled where facts.tool == nil:
       "kubectl label --overwrite namespace \(facts.namespace) starling.dev/slice=\(facts.slice)"
     case .loadBalancerPending: "\(kubectl) describe service \(facts.service)"
@@ -186,7 +186,7 @@ struct Cure {
   private var routeBack: Template { ": `ip route add \(facts.range) via \(facts.router)`" }
 
   private var peerCure: (advice: String, command: Template) {
-    (facts.silence ?? .noAnswer).cure(facts)
+    (facts.silence ?? .noAnswer).cure(facts, in: cluster)
   }
 
   private var acceptForwarded: String? {

@@ -44,6 +44,21 @@ public struct Finding: Codable, Hashable, Sendable {
   /// `nil` if they are hidden from the reader, or not safe to use.
   var facts: Facts? { Facts(words: arguments, of: FindingCode(rawValue: code)) }
 
+  /// Returns the finding about a silent cluster, with the faults that the admin's machine has found in its installation.
+  public func withFaults(_ faults: [String]) -> Finding {
+    var out = self
+    guard !faults.isEmpty else {
+      out.message = "its installation is in order; \(message)"
+      out.advice = "Allow TCP and UDP between its peers and the asked one, and check both networks."
+      out.command = ""
+      return out
+    }
+    out.message = "\(faults.prefix(4).joined(separator: "; ").printable(limit: 512)); \(message)"
+    out.advice = "Repair its installation. The command shows its plan first."
+    out.command = "starling repair --cluster \(cluster)"
+    return out
+  }
+
   /// Returns the finding as an admin sees it: attributed to a cluster, with printable text and this peer's own cure.
   public func attributed(to cluster: String) -> Finding {
     var out = self

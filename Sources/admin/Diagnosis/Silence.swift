@@ -35,25 +35,7 @@ enum SilenceCause: String {
   // A Pod as its sibling sees it.
   case nodeDown, podNotReady, podMissing
 
-  /// Starts a StatefulSet that was scaled to zero.
-  ///
-  /// Deletes the peers' Pods on nodes that are not ready, in any namespace. A StatefulSet does not replace such a Pod
-  /// until it is deleted by force (kubernetes.io/docs/tasks/run-application/force-delete-stateful-set-pod).
-  ///
-  /// Then it deletes the claim of a new Pod that its volume keeps from every other node. The pattern matches both
-  /// wordings of the scheduler's `ErrReasonNodeConflict` (pkg/scheduler/framework/plugins/volumebinding/binder.go).
-  private static let freePods =
-    "peers=app.kubernetes.io/name=starling,app.kubernetes.io/component=peer; "
-    + "kubectl get statefulsets -A -l $peers --no-headers | awk '$3 ~ /^0.0$/ {print $1}' | "
-    + "while read ns; do kubectl -n $ns scale statefulset starling --replicas=1; done; "
-    + "for node in $(kubectl get nodes | awk '/NotReady/ {print $1}'); do "
-    + "kubectl delete pods -A -l $peers --field-selector spec.nodeName=$node --force; done; sleep 15; "
-    + "kubectl get pods -A -l $peers --no-headers | while read ns pod rest; do "
-    + "kubectl -n $ns get pod $pod -o json | grep -qi 'volume.*node affinity' && "
-    + "kubectl -n $ns delete pvc/data-$pod pod/$pod; done; "
-    + "kubectl get pods -A -l $peers -o wide"
-
-  func cure(_ facts: Facts) -> (advice: String, command: Template) {
+  func cure(_ facts: Facts, in cluster: String) -> (advice: String, command: Template) {
     switch self {
     case .heardByOthers:
       (
@@ -96,9 +78,8 @@ enum SilenceCause: String {
       )
     case .kubernetes:
       (
-        "If the peer's Pod runs, allow TCP and UDP to the address. If there is none, or its node is NotReady, this command "
-          + "starts one, and replaces a volume that is bound to the lost node.",
-        "\(Self.freePods)"
+        "This command looks into the cluster. If it finds nothing wrong, allow TCP and UDP to the address.",
+        "starling repair --cluster \(cluster)"
       )
     case .nodeDown:
       (

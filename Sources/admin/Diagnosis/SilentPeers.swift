@@ -87,15 +87,18 @@ struct SilentPeers {
     return "\(last.witness.cluster) last heard \(peer.node) \(age) ago\(way)"
   }
 
+  private var isKubernetes: Bool { silent.contains(where: \.isKubernetes) }
+
   private var cause: SilenceCause {
     if silent.contains(where: \.isAlive) { return .heardByOthers }
+    let isAskerCutOff = contact == .noAnswer && isAskerAlone && clusterCount > 2
     // A load balancer can accept or refuse a connection for a Pod in any state.
-    if silent.contains(where: \.isKubernetes) { return .kubernetes }
+    if isKubernetes { return isAskerCutOff ? .askerCutOff : .kubernetes }
     if silent.allSatisfy(\.silence.hasLeft) { return .stopped }
     if contact != .refused, silent.contains(where: { $0.silence.clockOffset != nil }) {
       return .wrongClock
     }
-    if contact == .noAnswer, isAskerAlone, clusterCount > 2 { return .askerCutOff }
+    if isAskerCutOff { return .askerCutOff }
     // Another machine can have a private or a loopback address where the asked peer is.
     if addresses.fault == .behindNAT { return .behindNAT }
     if addresses.fault == .loopback && addresses.isHeardElsewhere { return .wrongAddress }
@@ -120,8 +123,8 @@ struct SilentPeers {
       }.map(\.cluster)
     ).sorted()
     let names =
-      cause == .kubernetes
-      ? "only a standby name server answers its clients" : "its clients get no names"
+      isKubernetes
+      ? "its clients get names only while a standby name server runs" : "its clients get no names"
     let working = tunnelWitnesses
     let tunnels = [
       cut.isEmpty ? nil : "no tunnel from \(cut.joined(separator: ", ")) answers",

@@ -1,14 +1,27 @@
 package import Admin
 internal import Diagnosis
+internal import InstallerIO
+internal import KubernetesIO
 
-extension AdminSession {
-  /// `starling doctor`.
-  package func doctor(_ format: OutputFormat) async throws -> ExitStatus {
-    let report = try await withPeer { try await $0.get("/v1/doctor", as: DoctorReport.self) }
+/// `starling doctor`.
+package struct Checkup: Sendable {
+  private let session: AdminSession
+
+  /// The silent clusters that are looked into, and the time for that.
+  private static let clusterLimit = 8
+  private static let lookLimit: Duration = .seconds(15)
+
+  package init(_ session: AdminSession) { self.session = session }
+
+  package func run(_ format: OutputFormat) async throws -> ExitStatus {
+    var report = try await session.withPeer {
+      try await $0.get("/v1/doctor", as: DoctorReport.self)
+    }
+    report.findings = try await lookingInto(report.findings)
     let errors = report.findings.count { $0.severity == .error }
-    try print(
+    try session.print(
       report, format,
-      text: {
+      text: { [report] in
         let result =
           report.findings.isEmpty
           ? "no findings. To test with traffic: starling verify"
@@ -19,11 +32,29 @@ extension AdminSession {
     return errors > 0 ? .failed : report.findings.isEmpty ? .ok : .warnings
   }
 
+  /// No peer can say why a cluster is silent. Its API server can, if this machine knows its context.
+  private func lookingInto(_ findings: [Finding]) async throws -> [Finding] {
+    let known = Set(
+      (try? session.genesis()).map { session.knownContexts(of: $0).map(\.cluster) } ?? [])
+    let silent = findings.filter {
+      $0.code == FindingCode.peerUnreachable.rawValue && known.contains($0.cluster)
+    }.prefix(Self.clusterLimit)
+    let explained = try await inOrder(Array(silent)) { [session] finding in
+      let faults = try? await firstAnswer(of: [finding.cluster], limit: Self.lookLimit) {
+        try await ClusterRepair(session, .init(cluster: $0)).faults()
+      }
+      return faults.map(finding.withFaults) ?? finding
+    }
+    return findings.map { finding in silent.firstIndex(of: finding).map { explained[$0] } ?? finding
+    }
+  }
+
   private func describe(_ finding: Finding) -> TerminalText {
     let place = finding.cluster.isEmpty ? "" : " in \(finding.cluster)"
-    let severity = output(finding.severity == .error ? .bad : .warning, finding.severity.rawValue)
+    let style = session.output
+    let severity = style(finding.severity == .error ? .bad : .warning, finding.severity.rawValue)
     var out: TerminalText =
-      "\(severity) \(output(.strong, finding.code))\(place): \(finding.object)\n"
+      "\(severity) \(style(.strong, finding.code))\(place): \(finding.object)\n"
     out += "  found: \(finding.message)\n  cure:  \(finding.advice)\n"
     if !finding.command.isEmpty { out += "  run:   \(finding.command)\n" }
     return out + "\n"

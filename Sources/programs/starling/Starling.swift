@@ -38,7 +38,7 @@ struct Starling: AsyncParsableCommand {
     groupedSubcommands: [
       CommandGroup(
         name: "Kubernetes",
-        subcommands: [Install.self, Upgrade.self, Uninstall.self, StandbyDNS.self]),
+        subcommands: [Install.self, Upgrade.self, Repair.self, Uninstall.self, StandbyDNS.self]),
       CommandGroup(
         name: "Trust",
         subcommands: [

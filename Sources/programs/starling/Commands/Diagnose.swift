@@ -17,7 +17,7 @@ struct Doctor: AsyncParsableCommand {
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions
 
-  func run() async throws { try await common.session().doctor(output.output).check() }
+  func run() async throws { try await Checkup(common.session()).run(output.output).check() }
 }
 
 struct TrafficOptions: ParsableArguments {

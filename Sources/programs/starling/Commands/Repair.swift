@@ -1,0 +1,51 @@
+import Admin
+import ArgumentParser
+import InstallerIO
+
+struct Repair: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    abstract: "Find and mend faults of the installation in a Kubernetes cluster.",
+    discussion: """
+      Creates missing objects from the stored settings, restores rights and selectors, starts workloads that \
+      were scaled to 0, and moves peers away from dead nodes. A cluster that has lost its namespace is admitted \
+      again, which needs your key. The command shows its plan first, and asks if it runs in a terminal. The exit \
+      status is 1 if a fault remains.
+
+      Example:
+        starling repair --context eu
+        starling repair --cluster eu-1 --plan
+      """)
+
+  @Option(help: ArgumentHelp("The kubeconfig context of the cluster.", valueName: "name"))
+  var context: String?
+
+  @Option(
+    help: ArgumentHelp(
+      "The cluster's name in the ClusterSet. Without --context, the context that installed it is used.",
+      valueName: "name"))
+  var cluster: String?
+
+  @Flag(help: "Also take back your edits of Starling's objects.")
+  var dropEdits = false
+
+  @Flag(help: "Print the faults and the plan, and change nothing.")
+  var plan = false
+
+  @Flag(name: [.customShort("y"), .long], help: "Do not ask for confirmation.")
+  var yes = false
+
+  @OptionGroup var common: SessionOptions
+
+  func validate() throws {
+    guard context != nil || cluster != nil else {
+      throw ValidationError("Name the cluster with --context or --cluster.")
+    }
+  }
+
+  func run() async throws {
+    if let cluster { try ArgumentRules.check(name: cluster, "the cluster's name") }
+    var request = ClusterRepair.Request(context: context, cluster: cluster)
+    (request.dropsEdits, request.showsPlan, request.isConfirmed) = (dropEdits, plan, yes)
+    try await ClusterRepair(try common.session(), request).run()
+  }
+}
