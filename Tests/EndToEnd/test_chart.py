@@ -133,7 +133,8 @@ class Chart(unittest.TestCase):
             "requests": {"cpu": "100m", "memory": "96Mi"}, "limits": {"memory": "1Gi"}})
         self.assertEqual(
             sorted((entry["name"], entry.get("value")) for entry in peer["env"]),
-            [("STARLING_JOIN_TOKEN", "text"), ("STARLING_KUBERNETES_GATEWAY_IMAGE", image),
+            [("STARLING_API_UNSIGNED_READS", "loopback"), ("STARLING_JOIN_TOKEN", "text"),
+             ("STARLING_KUBERNETES_GATEWAY_IMAGE", image),
              ("STARLING_KUBERNETES_GATEWAY_NODE_IMAGE", node_image), ("STARLING_LIMITS_STORE_BYTES", "5000000000")])
         claim = spec["volumeClaimTemplates"][0]["spec"]
         self.assertEqual(

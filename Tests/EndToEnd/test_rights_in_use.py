@@ -29,7 +29,8 @@ UNUSED_HERE = [
     # For people.
     "starling-view: slices, clusterpeers, slicegateways, nodenetworks, signedchangesets",
     "starling-view: serviceexports, serviceimports",
-    "starling-edit: serviceexports"]
+    "starling-edit: serviceexports",
+    "starling-reader: pods", "starling-reader: pods/portforward"]
 # Used only if a Service has own Pods and borrowed endpoints at some moment.
 SOMETIMES_USED = "starling-node: services, namespaces"
 

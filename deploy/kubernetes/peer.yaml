@@ -86,6 +86,8 @@ spec:
             - {name: STARLING_KUBERNETES_GATEWAY_NODE_IMAGE, value: starling-node}
             # Needed once. `starling token create` prints it; without it the peer waits for `starling join`.
             - {name: STARLING_JOIN_TOKEN, valueFrom: {secretKeyRef: {name: starling-join, key: token, optional: true}}}
+            # A user who may forward this Pod's ports may look, as the Role starling-reader allows.
+            - {name: STARLING_API_UNSIGNED_READS, value: loopback}
           ports:
             - {name: gossip, containerPort: 7946, protocol: UDP}
             - {name: gossip-tcp, containerPort: 7946, protocol: TCP}

@@ -57,8 +57,11 @@ public struct APIListeners: Sendable {
   }
 
   /// TLS 1.3; signed by a reader, except changesets.
+  ///
+  /// - Parameter trustsLoopback: lets clients on loopback read without a signature.
   public func network(
     _ endpoint: IPEndpoint, maximumConnections: Int = 256, pushesPerMinute: Int = 600,
+    trustsLoopback: Bool = false,
     issueLeaf: @escaping @Sendable () throws -> LeafIdentity,
     onListening: @escaping @Sendable (SocketAddress?) -> Void = { _ in }
   ) -> HTTPListener {
@@ -69,7 +72,7 @@ public struct APIListeners: Sendable {
       router.add(
         middleware: NetworkAccessMiddleware(
           service: service, verifier: SignatureVerifier(),
-          pushes: RateLimiter(perMinute: pushesPerMinute)))
+          pushes: RateLimiter(perMinute: pushesPerMinute), trustsLoopback: trustsLoopback))
       APIRoutes(service: service, scans: scans).add(to: router)
       return router
     }

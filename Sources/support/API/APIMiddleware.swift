@@ -115,6 +115,8 @@ struct NetworkAccessMiddleware: RouterMiddleware {
   let service: any PeerService
   let verifier: SignatureVerifier
   let pushes: RateLimiter
+  /// Whether a client on loopback may read without a signature.
+  let trustsLoopback: Bool
 
   func handle(
     _ request: Request, context: APIContext,
@@ -123,6 +125,11 @@ struct NetworkAccessMiddleware: RouterMiddleware {
     var reader: PublicKey?
     if request.method == .post {
       try await admitPost(request, context)
+    } else if trustsLoopback,
+      !request.headers.contains(where: { $0.name.canonicalName == "signature" }),
+      let client = context.client, client.isOverLoopback
+    {
+      client.identify(as: Self.loopbackReader)
     } else {
       reader = try await admitReader(request, context)
     }
@@ -131,6 +138,8 @@ struct NetworkAccessMiddleware: RouterMiddleware {
     guard let reader else { return try response.held(by: client) }
     return try response.held(by: client).streamed { await service.mayRead(reader) }
   }
+
+  private static let loopbackReader = Sodium.sha256(Array("loopback".utf8))
 
   private func admitPost(_ request: Request, _ context: APIContext) async throws(APIProblem) {
     guard request.uri.path == "/v1/changesets" else {
@@ -165,5 +174,15 @@ struct NetworkAccessMiddleware: RouterMiddleware {
     } catch {
       throw error.problem
     }
+  }
+}
+
+extension ClientConnection {
+  /// A container runtime forwards a Pod's port by connecting to localhost inside of the Pod (`portForward` in containerd's
+  /// internal/cri/server/sandbox_portforward_linux.go). Both ends count: Istio's sidecar passes on a stranger's connection from
+  /// 127.0.0.6, but to the Pod's own address (istio.io/latest/blog/2021/upcoming-networking-changes).
+  fileprivate var isOverLoopback: Bool {
+    let ends = [localAddress, remoteAddress].map { $0?.address.description }
+    return ends.allSatisfy { $0 == "127.0.0.1" || $0 == "::1" }
   }
 }

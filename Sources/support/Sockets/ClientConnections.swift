@@ -138,6 +138,7 @@ package final class ClientConnection: Sendable {
 
   /// Where the client reached this listener.
   package var localAddress: IPEndpoint? { channel.localAddress.flatMap { IPEndpoint($0) } }
+  package var remoteAddress: IPEndpoint? { channel.remoteAddress.flatMap { IPEndpoint($0) } }
 
   /// Who signed the last request, as the hash of the key.
   package var member: Digest? { identity.withLock { $0 } }

@@ -21,6 +21,16 @@ import Testing
     }
   }
 
+  @Test func loopbackMayReadUnsignedIfTheOptionSaysSo() async throws {
+    try await APIServerFixture.with(trustsLoopback: true) { server in
+      let read = try await server.network("/v1/status")
+      let backup = try await server.network("/v1/backup", post: [0])
+      let fields = server.signature(of: "/v1/status", by: SigningKey())
+      let withoutGrant = try await server.network("/v1/status", fields: fields)
+      #expect([read, backup, withoutGrant].map(\.status) == [200, 403, 403])
+    }
+  }
+
   @Test func expiredReplayedAndAlteredRequestsAreRefused() async throws {
     try await APIServerFixture.with { server in
       let target = "/v1/status"

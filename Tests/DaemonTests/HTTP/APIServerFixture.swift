@@ -34,6 +34,7 @@ struct APIServerFixture: Sendable {
   static func with(
     pushesPerMinute: Int = 600, maximumConnections: Int = 256,
     timeouts: ClientTimeouts = ClientTimeouts(), budget: StrangerBudget = StrangerBudget(),
+    trustsLoopback: Bool = false,
     _ body: @escaping @Sendable (APIServerFixture) async throws -> Void
   ) async throws {
     let directory = NSTemporaryDirectory() + "starling-api-" + UUID().uuidString.prefix(8)
@@ -61,7 +62,7 @@ struct APIServerFixture: Sendable {
         directory + "/api.sock", maximumConnections: maximumConnections,
         onListening: { _ in continuation.yield(("unix", 0)) }),
       listeners.network(
-        any, pushesPerMinute: pushesPerMinute,
+        any, pushesPerMinute: pushesPerMinute, trustsLoopback: trustsLoopback,
         issueLeaf: { leaf },
         onListening: { continuation.yield(("network", $0?.port ?? 0)) }),
       listeners.metrics(any, onListening: { continuation.yield(("metrics", $0?.port ?? 0)) }),

@@ -220,3 +220,13 @@ metadata:
   labels: {rbac.authorization.k8s.io/aggregate-to-edit: "true", rbac.authorization.k8s.io/aggregate-to-admin: "true"}
 rules:
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports], verbs: [get, list, watch, create, update, patch, delete, deletecollection]}
+---
+# For people who only look: `starling status`, `get`, `doctor`, `explain` and `dashboard`, with --context and without a key.
+#   kubectl -n starling-system create rolebinding readers --role=starling-reader --group=GROUP
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: starling-reader, namespace: starling-system}
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+  # By name, because the ports of a node agent are those of its node.
+  - {apiGroups: [""], resources: [pods/portforward], resourceNames: [starling-0, starling-1], verbs: [get, create]}

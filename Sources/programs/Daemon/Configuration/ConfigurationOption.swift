@@ -106,6 +106,10 @@ public struct ConfigurationOption: Hashable, Sendable {
       "api.pushesPerMinute", .integer(1...1_000_000), 600,
       "Limit of changeset requests from one network address."),
     .init(
+      "api.unsignedReads", .choice(["none", "loopback"]), "none",
+      "Who may read at api.listen without a key. In a Pod, loopback means users who may forward its port."
+    ),
+    .init(
       "metrics.listen", .optional(.endpoint), "127.0.0.1:7480",
       "Address for /metrics, /healthz and /readyz over HTTP; empty: off."),
     .init(

@@ -17,7 +17,8 @@ extension APIListeners {
       listeners.append(
         network(
           endpoint, maximumConnections: configuration.api.maximumConnections,
-          pushesPerMinute: configuration.api.pushesPerMinute, issueLeaf: issueLeaf))
+          pushesPerMinute: configuration.api.pushesPerMinute,
+          trustsLoopback: configuration.api.trustsLoopback, issueLeaf: issueLeaf))
     }
     if let endpoint = configuration.metricsListen { listeners.append(metrics(endpoint)) }
     return listeners

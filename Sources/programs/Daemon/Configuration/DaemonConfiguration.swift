@@ -14,6 +14,7 @@ public struct DaemonConfiguration: Hashable, Sendable {
     public var unixSocket: String
     public var maximumConnections: Int
     public var pushesPerMinute: Int
+    public var trustsLoopback: Bool
   }
 
   public struct Standalone: Hashable, Sendable {
@@ -132,7 +133,8 @@ public struct DaemonConfiguration: Hashable, Sendable {
     api = API(
       listen: read.endpoint("api.listen"), unixSocket: read.text("api.unixSocket") ?? "",
       maximumConnections: read.integer("api.maximumConnections"),
-      pushesPerMinute: read.integer("api.pushesPerMinute"))
+      pushesPerMinute: read.integer("api.pushesPerMinute"),
+      trustsLoopback: read.text("api.unsignedReads") == "loopback")
     metricsListen = read.endpoint("metrics.listen")
     tracesURL = read.text("traces.url")
     logLevel = read.text("log.level") ?? "info"

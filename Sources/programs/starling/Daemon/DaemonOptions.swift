@@ -15,6 +15,7 @@ struct DaemonOptions: ParsableArguments {
   @Option(help: help("api.unixSocket")) var apiUnixSocket: String?
   @Option(help: help("api.maximumConnections")) var apiMaximumConnections: String?
   @Option(help: help("api.pushesPerMinute")) var apiPushesPerMinute: String?
+  @Option(help: help("api.unsignedReads")) var apiUnsignedReads: String?
   @Option(help: help("metrics.listen")) var metricsListen: String?
   @Option(help: help("traces.url")) var tracesUrl: String?
   @Option(help: help("log.level")) var logLevel: String?
@@ -64,7 +65,8 @@ struct DaemonOptions: ParsableArguments {
       "joinTokenFile": joinTokenFile,
       "api.listen": apiListen, "api.unixSocket": apiUnixSocket,
       "api.maximumConnections": apiMaximumConnections,
-      "api.pushesPerMinute": apiPushesPerMinute, "metrics.listen": metricsListen,
+      "api.pushesPerMinute": apiPushesPerMinute, "api.unsignedReads": apiUnsignedReads,
+      "metrics.listen": metricsListen,
       "traces.url": tracesUrl,
       "log.level": logLevel, "log.format": logFormat, "platform": platform,
       "standalone.services": standaloneServices,
