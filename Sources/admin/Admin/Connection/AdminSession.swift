@@ -77,8 +77,10 @@ public final class AdminSession: Sendable {
 
   // MARK: - Key and genesis
 
+  private var namedKey: String? { options.key ?? setting("STARLING_KEY") ?? context.key }
+
   public func keyPath() throws(AdminError) -> String {
-    if let path = options.key ?? setting("STARLING_KEY") ?? context.key { return expanded(path) }
+    if let namedKey { return expanded(namedKey) }
     throw .usage(
       "no key is configured",
       fix: "Use --key FILE, STARLING_KEY, or the line `key:` in \(context.path).")
@@ -163,7 +165,7 @@ public final class AdminSession: Sendable {
   }
 
   /// Opens a client to the peer for the time of `body`. Requests over the network are signed, so the key
-  /// is unlocked first; the Unix socket needs none.
+  /// is unlocked first. The Unix socket needs none, and neither does reading through an API server.
   ///
   /// - Parameters:
   ///   - judgesAll: `body` takes nothing on the peer's word but judges it from the genesis down. With a
@@ -189,15 +191,28 @@ public final class AdminSession: Sendable {
     var authorities: String?
     var isVerified = true
     if address.isRemote {
-      signer = try signingKey().signer
+      // Without a key, the API server vouches for the user and for the Pod.
+      let isAnonymous = if case .kubernetes = address { namedKey == nil } else { false }
+      signer = isAnonymous ? nil : try signingKey().signer
       if judgesAll, isFirstContact, try genesis() != nil {
         isVerified = false
       } else if let path = options.ca ?? setting("STARLING_CA") ?? context.ca {
         authorities = try TextFile.read(path)
-      } else if judgesAll, try genesis() != nil {
+      } else if try isAnonymous || (judgesAll && genesis() != nil) {
         isVerified = false
       }
     }
+    return try await withPeer(
+      at: address, signer: signer, authorities: authorities, isVerified: isVerified,
+      silence: silence,
+      body)
+  }
+
+  /// The same with the given proofs of both sides.
+  func withPeer<T: Sendable>(
+    at address: PeerAddress, signer: (any AdminSigner)?, authorities: String?, isVerified: Bool,
+    silence: Duration = .seconds(60), _ body: (PeerClient) async throws -> T
+  ) async throws -> T {
     guard case .kubernetes(let context) = address else {
       return try await PeerClient.with(
         address, environment: environment, authorities: authorities, isVerified: isVerified,

@@ -49,9 +49,9 @@ package enum KubernetesPeer {
       .sorted { $0.name < $1.name }
     let ready = running.filter(\.isReady)
     if !running.isEmpty { return (ready.isEmpty ? running : ready).map(\.key) }
-    let scale = "\(kubectl(address)) -n \(namespace) scale statefulset starling --replicas=1"
+    let name = context(address).isEmpty ? "NAME" : context(address)
     var fix: TerminalText =
-      "If its peers were stopped: `\(scale)`. Otherwise set it up: starling install --context NAME"
+      "If it had one: starling repair --context \(name). Otherwise set it up: starling install --context \(name)"
     if let pod = pods.first {
       let describe = "\(kubectl(address)) -n \(pod.namespace) describe pod \(pod.name)"
       fix = "`\(describe)` says why it does not start."
@@ -90,7 +90,8 @@ package enum KubernetesPeer {
         .failed, "\(address): the API server does not list Pods: \(response.failure)",
         fix: response.status == 401
           ? KubeconfigAdvice.unauthorized(context: context(address))
-          : "Your user needs the rights to list Pods and to forward their ports there.")
+          : "Your user needs the Role starling-reader in \(Self.namespace), to list Pods and to forward the peers' ports."
+      )
     }
     return (list["items"]?.array ?? []).compactMap { KubernetesObject($0) }
   }
@@ -128,7 +129,9 @@ package enum KubernetesPeer {
     if let failure = error as? APIFailure, [401, 403].contains(failure.code) {
       return AdminError(
         .failed, message,
-        fix: "Your user needs the right to `get` and `create` pods/portforward there.")
+        fix:
+          "Your user needs the right to `get` and `create` pods/portforward there, as the Role starling-reader gives it."
+      )
     }
     let list = "\(kubectl(address)) -n \(pods[0].namespace) get pods -l \(labels) -o wide"
     return AdminError(

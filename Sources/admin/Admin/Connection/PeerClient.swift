@@ -93,9 +93,9 @@ public struct PeerClient: Sendable {
     guard let authorities else {
       throw AdminError(
         .usage, "\(address): cannot verify the peer's certificate: no CA is configured",
-        fix: "Use --ca FILE, or save the clusters' CAs in the context: "
-          + "`starling context pin`. That needs a peer's Unix socket, or the genesis: "
-          + "a line `genesis: FILE` in the context file.")
+        fix:
+          "Use --ca FILE, or save the clusters' CAs with `starling context pin`. On a machine without "
+          + "the genesis, run `starling context restore` with the same --key and peer.")
     }
     var configuration = unverified
     configuration.certificateVerification = .noHostnameVerification
@@ -206,9 +206,13 @@ public struct PeerClient: Sendable {
         fix: "Check that the address is a Starling peer's.")
     }
     let detail = problem.detail.isEmpty ? "" : ": \(problem.detail)"
+    let reason =
+      if case .kubernetes = address {
+        "this peer is older than 0.3.0, or its api.unsignedReads is off"
+      } else { "requests over the network need a signature" }
     let hint =
       problem.status == 401 && signer == nil
-      ? "Name your admin key with --key: requests over the network need a signature." : problem.fix
+      ? "Name your admin key with --key: \(reason)." : problem.fix
     return AdminError(.failed, "\(problem.title)\(detail)", fix: "\(hint)")
   }
 

@@ -155,7 +155,7 @@ extension AdminSession {
     try context.save()
   }
 
-  private static func absolute(key: String) -> String { KeyName.isPath(key) ? absolute(key) : key }
+  static func absolute(key: String) -> String { KeyName.isPath(key) ? absolute(key) : key }
 
   static func absolute(_ path: String) -> String {
     path.hasPrefix("/") ? path : "\(TextFile.currentDirectory)/\(path)"

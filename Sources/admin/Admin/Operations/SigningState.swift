@@ -93,10 +93,17 @@ extension AdminSession {
   /// The genesis of the context, else the peer's.
   public func genesis(_ client: PeerClient) async throws -> Genesis {
     if let known = try genesis() { return known }
-    let answer = try await client.get("/v1/genesis", as: APIGenesis.self)
+    return try await client.genesis()
+  }
+}
+
+extension PeerClient {
+  /// The genesis as the peer gives it.
+  func genesis() async throws -> Genesis {
+    let answer = try await get("/v1/genesis", as: APIGenesis.self)
     guard let bytes = [UInt8](hex: answer.body),
       let genesis = try? GenesisCodec.decode(bytes, crypto: .sodium), genesis.id == answer.id
-    else { throw AdminError(.failed, "\(client.address) answered a damaged genesis") }
+    else { throw AdminError(.failed, "\(address) answered a damaged genesis") }
     return genesis
   }
 }

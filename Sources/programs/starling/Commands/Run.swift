@@ -1,5 +1,6 @@
 import Admin
 import ArgumentParser
+import Base
 
 struct Backup: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -57,7 +58,7 @@ struct Restore: ParsableCommand {
 struct ContextCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "context", abstract: "Show or change the default peer, key and ClusterSet.",
-    subcommands: [Show.self, Set.self, Pin.self], defaultSubcommand: Show.self)
+    subcommands: [Show.self, Set.self, Pin.self, Restore.self], defaultSubcommand: Show.self)
 
   struct Show: ParsableCommand {
     static let configuration = CommandConfiguration(abstract: "Print the context file.")
@@ -112,6 +113,45 @@ struct ContextCommand: AsyncParsableCommand {
         let clusters = try await session.pinAuthorities(client)
         session.note("pinned the CAs of: \(clusters.joined(separator: ", "))")
       }
+    }
+  }
+
+  struct Restore: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Rebuild the context on a new machine, from your key and a peer.",
+      discussion: """
+        Fetches the genesis, and accepts it only if your key has signed a grant in that ClusterSet, as \
+        the root key has. For another key, give the ClusterSet's ID. Then it saves the genesis, the \
+        clusters' CAs and the contexts.
+
+        Example:
+          starling context restore --key root.key --context eu --context us
+          starling context restore --key root.key --peer https://eu-1.example.org:7443
+        """)
+
+    @Option(help: ArgumentHelp("A kubeconfig context, once for each cluster.", valueName: "name"))
+    var context: [String] = []
+
+    @Option(
+      help: ArgumentHelp(
+        "The whole ID of the ClusterSet, from a source that you trust.", valueName: "id"))
+    var id: String?
+
+    @OptionGroup var common: SessionOptions
+
+    func validate() throws {
+      guard common.peer == nil || context.isEmpty else {
+        throw ValidationError("--peer and --context name two peers.")
+      }
+      guard id == nil || id.flatMap({ Digest(hex: $0) }) != nil else {
+        throw ValidationError("--id takes 64 hexadecimal digits.")
+      }
+    }
+
+    func run() async throws {
+      try await ContextRestoration(
+        try common.session(), contexts: context, expected: id.flatMap { Digest(hex: $0) }
+      ).run()
     }
   }
 }
