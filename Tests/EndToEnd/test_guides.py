@@ -13,9 +13,10 @@ UNSUPPORTED = namespaces.supported()
 ON_HOSTS = [
     "two-vms", "ci-key", "ssh-agent", "air-gapped", "migrate-from-kubeslice", "upgrade", "rotate-keys",
     "replace-a-cluster"]
-# test_databases.py, test_routine_changes.py, test_slice_resources_guide.py and test_lost_laptop.py run these.
+# test_databases.py, test_routine_changes.py, test_slice_resources_guide.py, test_lost_laptop.py and
+# test_platforms.py run these.
 IN_OTHER_FILES = [
-    "etcd", "redis-cluster", "postgresql", "move-a-service", "slices-with-kubectl", "spread", "lost-laptop"]
+    "etcd", "redis-cluster", "postgresql", "move-a-service", "slices-with-kubectl", "spread", "lost-laptop", "laptop"]
 
 # The hosts of two-vms.md are namespaces. Functions replace ssh, scp, apt and systemd, so the package is not tested here.
 HOSTS = r"""

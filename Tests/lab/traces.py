@@ -21,7 +21,7 @@ def in_cluster(context: str) -> dict[tuple[str, str, str], object]:
     objects = json.loads(kubectl(context, "get", KINDS, "-A", "-o", "json"))["items"]
     return {(one["kind"], one["metadata"].get("namespace"), one["metadata"]["name"]): one.get("data")
             for one in objects
-            if "starling" in json.dumps(one).replace(NAMESPACE, "") or one["metadata"]["name"] == "coredns"}
+            if "starling" in json.dumps(one).replace(NAMESPACE, "") or one["metadata"].get("name") == "coredns"}
 
 
 def on_node(node: Node) -> footprint.Footprint:
