@@ -198,6 +198,25 @@ import Testing
     }
   }
 
+  /// Later releases have to read this text.
+  @Test func theStoredFormatOpensWhole() throws {
+    let text = try JSON(
+      parsing: """
+        {"format": "starling-settings-v1", "release": "0.3.0", "image": "r/starling:1", "nodeImage": "r/starling-node:1",
+         "storageClass": "fast", "dataPath": "nodes", "cniConf": "/a/conf", "cniBin": "/a/bin", "dnsConfigMaps": ["dns"],
+         "allowedKeys": {"starling-peer-services": ["a/b"]}, "options": {"STARLING_CLUSTER": "eu"},
+         "peerService": {"type": "NodePort", "annotations": {"a": "1"}, "tcpOnly": true, "nodePorts": {"TCP": 30123},
+                         "trafficPolicy": "Cluster", "selector": {"app": "one"}},
+         "gatewayService": {"type": "LoadBalancer", "class": "a/lb", "annotations": {}, "tcpOnly": false, "nodePorts": {}},
+         "edits": [{"kind": "DaemonSet", "namespace": "starling-system", "name": "starling-node", "value": {},
+                    "path": ["spec", "template", "spec", "containers", {"name": "agent"}, "resources"]}]}
+        """
+    ).description
+    var binding = Profile.object("starling")
+    binding.setAnnotations(["starling.dev/settings": text])
+    #expect(InstallSettings(storedOn: binding)?.stored == text)
+  }
+
   // MARK: - Restarts
 
   @Test func onlyANodeOutsideOfTheRangesRestartsThePeers() throws {
@@ -227,6 +246,24 @@ import Testing
         == "the node n2 is not ready")
     #expect(cluster.installPlan().problems.isEmpty)
     #expect(cluster.upgradePlan(tag: "mine").problems.count == 1)
+  }
+
+  @Test func aRollbackReplacesWorkingAgentsAfterTheGateways() throws {
+    var cluster = try Self.installed()
+    try cluster.run(cluster.upgradePlan())
+    let template: JSON = ["spec": ["containers": [["image": "next"]]]]
+    cluster.facts.gateways = [Profile.object("gateway", ["spec": ["template": template]])]
+    let last = try cluster.rollbackPlan().actions.suffix(3)
+    #expect(
+      last == [
+        "wait for the gateways", "change the DaemonSet starling-node", "wait for the node agents",
+      ])
+
+    let survey = cluster.survey
+    let forced = InstallPlan(
+      restoring: try #require(survey.facts.saved), from: ModelCluster.release, in: survey,
+      force: true)
+    #expect(forced.steps.map(\.isWait).suffix(5) == [false, true, true, true, true])
   }
 
   @Test func aTagThatNeverWorkedDoesNotStay() throws {

@@ -45,6 +45,7 @@ def record(target: pathlib.Path) -> None:
             "peers": {CLUSTER: {"key": status["key"]}}, "uid": get("namespace", "kube-system")["metadata"]["uid"],
             "registers": stored.by_path(ask("get", "registers"))})
         stored.save_admin(pathlib.Path(os.environ["STARLING_CONFIG"]).parent, target)
+        stored.write(target / "binding.json", get("clusterrolebinding", "starling"))
         # An upgrade saves the running release first. Its rollout stores nothing more.
         with subprocess.Popen(command("upgrade", "--tag", world.OTHER_TAG)) as upgrade:
             try:

@@ -35,8 +35,8 @@ struct StepPlanner {
     facts.statefulSet != nil && survey.installed.images != changes.settings.images
   }
 
-  /// Whether each workload waits for the one before it. A peer that has not joined is never ready, and in a rollback one Pod
-  /// that cannot start must not leave the cluster between two releases.
+  /// Whether each workload waits for the one before it. A peer that has not joined is never ready, and in a rollback a broken
+  /// workload must not wait for another one.
   private var isStaged: Bool { purpose == .upgrade || (purpose != .rollback && readyPeers > 0) }
 
   private var waits: Bool { isStaged || purpose != .install }
@@ -171,7 +171,9 @@ struct StepPlanner {
   /// quotas exist, so the workloads are not among these.
   private var objectSteps: [InstallStep] {
     let binding = changes.changed.filter { $0.id == InstallSettings.binding }
-    let others = changes.changed.filter { !Self.workloads.contains($0.id) && !binding.contains($0) }
+    let others = changes.changed.filter {
+      !Self.workloads.contains($0.id) && !binding.contains($0) && !lastObjects.contains($0)
+    }
     let unowned = changes.objects.filter { item in
       let live = facts.object(item.id)?.object
       return switch item.type {
@@ -192,10 +194,18 @@ struct StepPlanner {
     return facts.gateways.contains { !images.isSuperset(of: $0.images) }
   }
 
+  /// The node agents and their rights, if a rollback changes them last. It then passes through the states of the upgrade, and
+  /// the gateways restart beside the newer agents: those of release 0.2.0 drop packets when a gateway leaves.
+  private var lastObjects: [InstallObject] {
+    guard purpose == .rollback, !force, facts.agents?.isRolledOut == true else { return [] }
+    return changes.changed.filter { $0.id.key.name == Release.agents.key.name }
+  }
+
   private var rollout: [InstallStep] {
     var (steps, late): ([InstallStep], [InstallStep]) = ([], [])
     var isMoving = facts.gateways.contains(where: \.isUpdating)
     for id in Self.workloads where changes.objects.contains(where: { $0.id == id }) {
+      guard !lastObjects.contains(where: { $0.id == id }) else { continue }
       let live = facts.object(id)?.object
       let isStopped = live?.spec["replicas"] == 0 && [.install, .repair].contains(purpose)
       let isPending =
@@ -222,6 +232,7 @@ struct StepPlanner {
       || ([.upgrade, .rollback].contains(purpose) && facts.gateways.contains { !$0.isRolledOut })
     if waits, areBehind, purpose != .repair { steps.append(.awaitGateways) }
     guard purpose == .rollback else { return steps }
+    if !lastObjects.isEmpty { steps += [.apply(lastObjects), .awaitRollout(Release.agents)] }
     if !wanted.knowsReverseZones { steps.append(.dropReverseZones) }
     let state = ObjectID(.secrets, PeerSet.state)
     if !wanted.sharesAddress, facts.object(state) != nil { steps.append(.delete(state)) }
