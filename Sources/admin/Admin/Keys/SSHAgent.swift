@@ -68,11 +68,14 @@ struct SSHAgent: Sendable {
     let request = SSHWire.string(key.blob) + SSHWire.string(message) + SSHWire.number(0)
     guard var answer = try ask(.signRequest, request, for: .signResponse, within: timeout * 5)
     else {
-      // The agent gives no reason; these are those of `process_sign_request2`.
+      // The agent gives no reason; these are those of `process_sign_request2`, and the limits of cards are from
+      // OpenSC/OpenSC#2300 and Nitrokey/opcard-rs#173.
       throw AdminError(
         .failed, "ssh-agent refused to sign with \(key.fingerprint)",
         fix: "Confirm the request if the key was loaded with `ssh-add -c`. "
-          + "A key that was loaded with `ssh-add -h` signs only SSH logins.")
+          + "A key that was loaded with `ssh-add -h` signs only SSH logins. "
+          + "A smart card may sign no more than 256 or 1,024 bytes, and this request has \(message.count)."
+      )
     }
     var content = SSHWire(answer.string() ?? [])
     guard content.string() == Array(SSHPublicKey.ed25519.utf8),
