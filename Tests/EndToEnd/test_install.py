@@ -42,6 +42,11 @@ def test_a_second_install_plans_nothing(pair):
     assert shown.splitlines() == [f"{context}: nothing to change" for context in pair]
 
 
+def test_a_cluster_names_itself_in_the_newer_version_of_cluster_properties(lab, pair):
+    question = ["get", "clusterproperties.v1beta1.about.k8s.io", "cluster.clusterset.k8s.io", "-o", "jsonpath={.spec.value}"]
+    assert lab.clusters["eu"].kubectl(*question) == "eu"
+
+
 def test_a_cluster_has_a_peer_on_each_of_two_nodes(lab, pair):
     eu, us = map(Workloads, lab.clusters.values())
     assert {pod.node for pod in eu.ready(PEERS)} == {"eu-1", "eu-2"}

@@ -26,9 +26,9 @@ for _ in range(int(sys.argv[2])):
         print(connection.makefile().read())"""
 
 
-def _optional_type(group: str, kind: str, plural: str, scope: str) -> JSON:
+def _optional_type(group: str, kind: str, plural: str, scope: str, name: str = "v1alpha1") -> JSON:
     """A type of another project that a peer fills if a cluster has it."""
-    version = {"name": "v1alpha1", "served": True, "storage": True, "subresources": {"status": {}},
+    version = {"name": name, "served": True, "storage": True, "subresources": {"status": {}},
                "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}
     return manifest(
         "apiextensions.k8s.io/v1", "CustomResourceDefinition",
@@ -38,7 +38,7 @@ def _optional_type(group: str, kind: str, plural: str, scope: str) -> JSON:
 
 CLUSTERS = [
     Traits("eu", nodes=2, marks_nodes_early=True, cni=Cni(functools.partial(bridge, version="0.3.0")), objects=[
-        _optional_type("about.k8s.io", "ClusterProperty", "clusterproperties", "Cluster"),
+        _optional_type("about.k8s.io", "ClusterProperty", "clusterproperties", "Cluster", "v1beta1"),
         _optional_type("multicluster.x-k8s.io", "ClusterProfile", "clusterprofiles", "Namespaced")],
         controllers=[deny_by_default]),
     Traits("us", cni=Cni(ptp, is_read_only=True), dns=IMPORTING_DNS,

@@ -5,9 +5,9 @@ internal import Operator
 /// The objects that `starling uninstall` takes out of a cluster, and how it cleans the nodes.
 public enum RemovalObjects {
   /// Everything that a peer makes carries its label.
-  public static let made: [ResourceType] = [
-    .services, .endpointSlices, .networkPolicies, .resourceQuotas, .limitRanges, .clusterProperties,
-  ]
+  public static let made: [ResourceType] =
+    [.services, .endpointSlices, .networkPolicies, .resourceQuotas, .limitRanges]
+    + ClusterProperties.types
 
   public static let label = "\(ObjectNames.managedBy)=\(ObjectNames.manager)"
 

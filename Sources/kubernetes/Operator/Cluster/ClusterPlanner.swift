@@ -43,9 +43,8 @@ public struct ClusterPlanner: Sendable {
   }
 
   /// The types that this planner needs watched.
-  public static let watched: [ResourceType] = [
-    .networkPolicies, .limitRanges, .resourceQuotas, .clusterProperties, .configMaps,
-  ]
+  public static let watched: [ResourceType] =
+    [.networkPolicies, .limitRanges, .resourceQuotas, .configMaps] + ClusterProperties.types
 
   /// Returns the actions that bring the cluster's objects to the desired state.
   ///
@@ -78,12 +77,13 @@ public struct ClusterPlanner: Sendable {
       gateways: services.configuration.usesGatewayPath ? configuration.namespace : nil)
     var desired = policies.desired
     desired += PlacementPlanner.desired(view, namespaces: namespaces, objects)
+    let properties = ClusterProperties.types.first(where: objects.isServed) ?? .clusterProperties
     desired += ClusterProperties.desired(
-      cluster: configuration.cluster, clusterSet: configuration.clusterSet, .clusterProperties)
+      cluster: configuration.cluster, clusterSet: configuration.clusterSet, properties)
     kept = ObjectDiffer.actions(
       desired.filter { objects.isServed($0.id.type) }, observed: objects,
       managed: objects.isComplete(.namespaces)
-        ? [.networkPolicies, .resourceQuotas, .limitRanges, .clusterProperties] : [])
+        ? [.networkPolicies, .resourceQuotas, .limitRanges, properties] : [])
     kept += ClusterDNSPlanner.actions(
       configuration.dns, configMaps: configuration.dnsConfigMaps,
       zones: configuration.zones + ReverseZones.of(configuration.cluster, in: view),

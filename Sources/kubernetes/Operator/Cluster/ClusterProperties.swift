@@ -5,6 +5,10 @@ public import Kubernetes
 public enum ClusterProperties {
   static let clusterName = "cluster.clusterset.k8s.io"
   static let clusterSetName = "clusterset.k8s.io"
+  /// The type in both versions. Of the two CRDs in kubernetes-sigs/about-api, that of config/crd/bases serves only the second.
+  public static let types: [ResourceType] = [
+    .clusterProperties, .clusterProperties.version("v1beta1"),
+  ]
 
   /// Returns the properties that name the cluster and its ClusterSet.
   ///
