@@ -27,7 +27,8 @@ PROFILES = {
             *next(iter(AWS.items()))),
         {"peer": {"storage": {"enabled": False},
                   "service": {"protocols": "tcp", "annotations": AWS, "loadBalancerClass": "example.org/nlb"}},
-         "gateways": {"service": {"type": "LoadBalancer", "annotations": AWS, "loadBalancerClass": "example.org/nlb"}}}),
+         "gateways": {"service": {"type": "LoadBalancer", "annotations": AWS,
+                                  "loadBalancerClass": "example.org/nlb"}}}),
     "gke": (
         "--peer-protocols=tcp --gateway-type=LoadBalancer --cni-bin-dir=/home/kubernetes/bin",
         BALANCED | {"peer": {"service": {"protocols": "tcp"}},

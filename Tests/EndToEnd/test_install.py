@@ -43,7 +43,8 @@ def test_a_second_install_plans_nothing(pair):
 
 
 def test_a_cluster_names_itself_in_the_newer_version_of_cluster_properties(lab, pair):
-    question = ["get", "clusterproperties.v1beta1.about.k8s.io", "cluster.clusterset.k8s.io", "-o", "jsonpath={.spec.value}"]
+    question = ["get", "clusterproperties.v1beta1.about.k8s.io", "cluster.clusterset.k8s.io",
+                "-o", "jsonpath={.spec.value}"]
     assert lab.clusters["eu"].kubectl(*question) == "eu"
 
 

@@ -74,7 +74,8 @@ def test_a_reader_looks_and_can_do_nothing_else(pair, colleague):
         assert done.returncode and "forbidden" in done.stderr.lower(), words
     # kubectl stops at reading the Pod, so the API server is also asked about the rights themselves.
     for words in ("create pods/starling-0 --subresource=exec", "get pods/starling-0 --subresource=exec",
-                  "create pods/starling-0 --subresource=attach", "patch pods/starling-0 --subresource=ephemeralcontainers",
+                  "create pods/starling-0 --subresource=attach",
+                  "patch pods/starling-0 --subresource=ephemeralcontainers",
                   f"get pods/{agent} --subresource=portforward", f"create pods/{agent} --subresource=portforward"):
         done = subprocess.run(["kubectl", "-n", HOME, "auth", "can-i", *words.split()], env=colleague,
                               capture_output=True, text=True)
@@ -95,7 +96,8 @@ def test_the_root_key_and_a_kubeconfig_rebuild_the_context(pair, tmp_path):
     assert "context restore" in advice.starling("status", both[0], "--key", key, status=2, environment=new)
 
     advice.starling("context", "restore", "--key", key, *both, "--id", "0" * 64, status=1, environment=new)
-    assert not (tmp_path / "new").exists()
+    said = advice.starling("context", "restore", "--key", old / "root-2.key", *both, status=1, environment=new)
+    assert "next root key" in said and not (tmp_path / "new").exists()
     advice.starling("context", "restore", "--key", key, *both, environment=new)
     assert (tmp_path / "new" / "genesis").read_bytes() == (old / "genesis").read_bytes()
     assert advice.starling("install", "--plan", *both, environment=new).count("nothing to change") == 2

@@ -167,7 +167,18 @@ import Testing
     #expect(cluster.value(Release.peerService, "spec.type") == "LoadBalancer")
   }
 
+  @Test func anEditedOptionBecomesTheSettingAndThePlanSaysSo() throws {
+    var cluster = try Self.installed()
+    cluster.edit(Self.options, "data.STARLING_KUBERNETES_DNS_ADAPTER", "none")
+    #expect(cluster.installPlan().keptEdits.count == 1 && cluster.installPlan().restarts.isEmpty)
+    let flagged = cluster.installPlan { $0.dns = ClusterSurvey(cluster.profile.facts).adapter }
+    #expect(flagged.lostEdits.count == 1 && flagged.restarts == ["the peers"])
+  }
+
   @Test func settingsThatCannotBeKeptStopThePlan() throws {
+    let ofDefaultClass = try Self.installed()
+    #expect(ofDefaultClass.installPlan { $0.storageClass = "local" }.problems.isEmpty)
+    #expect(ofDefaultClass.installPlan { $0.storageClass = "fast" }.problems.count == 1)
     var cluster = try Self.installed(Profile.all[3])
     #expect(
       cluster.installPlan { $0.storageClass = "fast" }.problems.first?.what.contains("no volumes")

@@ -41,7 +41,7 @@ struct ModelCluster {
   /// The values of `writesLeft` after each step, and in the middle of those with several objects.
   var marks: Set<Int> = []
 
-  static let release = try! Release.embedded()
+  static let release = (try? Release.embedded()) ?? Release(version: "", objects: [])
 
   init(_ profile: Profile) { (self.profile, facts) = (profile, profile.facts) }
 

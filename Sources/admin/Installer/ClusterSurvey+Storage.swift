@@ -24,16 +24,18 @@ extension ClusterSurvey {
 
   /// The reason why a claim without a class would get no volume; `nil` if it would.
   public var obstacleOfVolumes: String? {
-    let defaults = facts.storageClasses.filter {
-      $0.annotations["storageclass.kubernetes.io/is-default-class"] == "true"
-    }
-    // Of several default classes, a claim gets the newest.
-    guard let chosen = defaults.max(by: { $0.createdMilliseconds < $1.createdMilliseconds }) else {
-      return "no default storage class"
-    }
+    guard let chosen = defaultClass else { return "no default storage class" }
     return missingDriver(of: chosen).map {
       "the default storage class \(chosen.name) lacks its CSI driver \($0)"
     }
+  }
+
+  /// Of several default classes, a claim gets the newest.
+  private var defaultClass: KubernetesObject? {
+    facts.storageClasses.filter {
+      $0.annotations["storageclass.kubernetes.io/is-default-class"] == "true"
+    }
+    .max { $0.createdMilliseconds < $1.createdMilliseconds }
   }
 
   /// Provisioners that are not CSI drivers register nowhere, so they are taken to run.
@@ -48,7 +50,8 @@ extension ClusterSurvey {
   func storageChangeProblems(_ named: String?) -> [InstallProblem] {
     guard let named, let peers = facts.statefulSet else { return [] }
     let claim = peers.claimTemplates.first
-    let own = claim?.at("spec", "storageClassName")?.string
+    let own =
+      claim?.at("spec", "storageClassName")?.string ?? claim.flatMap { _ in defaultClass?.name }
     guard claim == nil || (own ?? named) != named else { return [] }
     let state = own.map { "the storage class \($0)" } ?? "no volumes"
     return [

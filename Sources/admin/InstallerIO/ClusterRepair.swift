@@ -30,6 +30,11 @@ public struct ClusterRepair: Sendable {
     var repair: Repair
     var cluster: String?
     var hadTwoPeers: Bool
+
+    /// Peers that were stopped or deleted return as one.
+    var addsSecondPeer: Bool {
+      hadTwoPeers && PeerSet(survey.facts).replicas == 0 && !repair.plan.steps.isEmpty
+    }
   }
 
   private let session: AdminSession
@@ -50,8 +55,11 @@ public struct ClusterRepair: Sendable {
     for finding in repair.findings { session.print("\(context): found: \(finding)\n") }
     if repair.needsInstall { return try await reinstall(found) }
     if let problem = repair.plan.problems.first { throw found.client.refusal(problem) }
-    if !repair.plan.actions.isEmpty || !repair.plan.notes.isEmpty {
-      progress.show(repair.plan, in: context)
+    if repair.findings.isEmpty {
+      for effect in repair.plan.effects { session.print("\(context): \(effect)\n") }
+    } else {
+      progress.show(
+        repair.plan, in: context, then: found.addsSecondPeer ? ["start the second peer"] : [])
     }
     if !request.showsPlan { try await carryOut(found) }
     guard repair.remaining.isEmpty else {
@@ -79,10 +87,7 @@ public struct ClusterRepair: Sendable {
     var executor = PlanExecutor(client, found.survey, progress)
     try await executor.run(plan)
     try await client.editOpenShiftDNS(zones: nil)
-    // Peers that were stopped or deleted return as one.
-    guard found.hadTwoPeers, PeerSet(found.survey.facts).replicas == 0, !plan.steps.isEmpty else {
-      return
-    }
+    guard found.addsSecondPeer else { return }
     await second.add(retry: "To add it: starling install --context \(client.context)") {
       try await second.signer(session, $0, mayPrompt: false)
     }

@@ -143,7 +143,7 @@ public struct ClusterUpgrade: Sendable {
       throw client.refusal(
         .init(
           "it has no saved release",
-          fix: "Only `starling upgrade` saves the release that it replaces."))
+          fix: "Only a command that changes the images saves the release that it replaces."))
     }
     guard plan.problems.isEmpty else { throw client.refusal(plan.problems) }
     return plan

@@ -129,7 +129,11 @@ public struct Installation: Sendable {
   private func printPlans(_ sites: [Site]) {
     for site in sites {
       guard let plan = site.plan else { continue }
-      let admission = site.survey.facts.isMember ? [] : ["admit its peers as \(site.cluster)"]
+      let admission =
+        site.survey.facts.isMember
+        ? []
+        : ["admit its peers as \(site.cluster)"]
+          + (request.slice.map { ["add it to the slice \($0)"] } ?? [])
       progress.show(plan, in: site.client.context, then: admission)
     }
   }

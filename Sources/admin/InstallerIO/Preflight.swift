@@ -153,7 +153,7 @@ struct Preflight: Sendable {
       return InstallProblem(
         "it is a member of the ClusterSet \(other.name) already, and this machine knows no ClusterSet",
         fix:
-          "Use the machine that made it, or its context file (--config). To start again: \(uninstall)"
+          "Use its context file (--config), or rebuild that from your key with `starling context restore`. To start again: \(uninstall)"
       )
     }
     return InstallProblem(

@@ -55,7 +55,14 @@ public struct Removal: Sendable {
     let found = try await session.presence(in: client, survey.facts)
     let plan = try await plan(client, found)
     let removal = InstallPlan(removing: plan?.claim.name ?? found.identity.name, in: survey)
-    guard !showsPlan else { return progress.show(removal, in: context, then: departure(plan)) }
+    if showsPlan {
+      guard survey.hasStarling || plan != nil else {
+        return session.print("\(context): Starling is not installed there\n")
+      }
+      progress.show(removal, in: context, then: departure(plan))
+      if let remark = remark(plan, found) { session.print("\(remark)\n") }
+      return
+    }
     progress.announce(removal, in: context)
     try session.confirm(question(plan), isConfirmed: isConfirmed)
 
@@ -103,7 +110,9 @@ public struct Removal: Sendable {
       throw AdminError(
         .failed,
         "\(context): it is a member of another ClusterSet, \(other.name); nothing was changed",
-        fix: "Name that one's context file with --config. With --force it stays a member there.")
+        fix:
+          "Name that one's context file with --config, or rebuild it with `starling context restore`. "
+          + "With --force it stays a member there.")
     }
     guard let genesis else { return nil }
     if let cluster, let name = identity.name, name != cluster {

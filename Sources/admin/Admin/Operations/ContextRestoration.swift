@@ -62,9 +62,18 @@ public struct ContextRestoration: Sendable {
   private func firstContact<T: Sendable>(
     _ address: PeerAddress, _ body: (PeerClient) async throws -> T
   ) async throws -> T {
-    try await session.withPeer(
-      at: address, signer: try session.signingKey().signer, authorities: nil, isVerified: false,
-      body)
+    do {
+      return try await session.withPeer(
+        at: address, signer: try session.signingKey().signer, authorities: nil, isVerified: false,
+        body)
+    } catch let error as AdminError where error.message.hasPrefix("The key may not read") {
+      throw AdminError(
+        .failed,
+        "\(address): its ClusterSet gives the key \(try session.keyPath()) no rights; nothing was changed",
+        fix:
+          "Give its present root key, or a key with a grant. The next root key has no rights before a rotation."
+      )
+    }
   }
 
   private func verifiedGenesis(_ client: PeerClient) async throws -> Genesis {

@@ -52,12 +52,13 @@ struct ObjectChanges {
             isOtherRelease
             && live?.base.map { edit.path.value(in: $0.object.json) == before } != true
           guard stays(edit, before, after, isOutdated: isOutdated, policy) else { continue }
-          if after != nil { kept.append(edit) }
+          kept.append(edit)
         }
         self.settings.edits.append(edit)
         if search?.isHeld(edit) != true { applied.append(edit) }
       }
     }
+    reportOptions()
     if needsRestart(release.render(settings), applied) { self.settings.optionsVersion += 1 }
     for item in release.render(self.settings) { compare(item, applied) }
   }
@@ -80,6 +81,23 @@ struct ObjectChanges {
       return true
     }
     return false
+  }
+
+  /// An edit of an option that the installer sets becomes the setting, so the search for edits does not find it.
+  private mutating func reportOptions() {
+    guard let live = facts.object(InstallSettings.optionsMap), let base = live.base else { return }
+    for name in ClusterSurvey.managedOptions.sorted() {
+      let path = FieldPath(members: "data", name)
+      let edit = Edit(id: live.id, path: path, value: path.value(in: live.object.json))
+      guard edit.value != path.value(in: base.object.json),
+        !(settings.edits + dropped).contains(edit)
+      else { continue }
+      if edit.value?.string == settings.options[name] {
+        kept.append(edit)
+      } else {
+        dropped.append(edit)
+      }
+    }
   }
 
   /// A peer reads its options when it starts. Peers that follow their Service need no restart for an address.

@@ -68,7 +68,7 @@ public struct Repair: Sendable {
     // Steps may end the cause of an obstacle, and the wait after them reports one that stays.
     guard findings.isEmpty else { return }
     plan.steps.removeAll(where: \.isWait)
-    remaining += problems(of: health)
+    remaining += problems(facts, health)
   }
 
   private mutating func restoreObjects(
@@ -138,7 +138,7 @@ public struct Repair: Sendable {
     }
   }
 
-  private func problems(of health: PeerHealth) -> [InstallProblem] {
+  private func problems(_ facts: ClusterFacts, _ health: PeerHealth) -> [InstallProblem] {
     let suspects =
       plan.keptEdits.isEmpty ? "" : " If one of your edits is the cause, give --drop-edits."
     guard health.obstacles.isEmpty else {
@@ -146,11 +146,19 @@ public struct Repair: Sendable {
         .init($0.description, fix: ($0.advice.isEmpty ? "Fix this." : $0.advice) + suspects)
       }
     }
-    return health.pods.filter { !$0.isReady }.map {
-      .init(
+    let ofPeers = health.pods.filter { !$0.isReady }.map {
+      InstallProblem(
         "the Pod \($0.name) is not ready",
         fix: "See: kubectl -n \($0.namespace) logs \($0.name)." + suspects)
     }
+    // An agent on a node that is down is not a fault of the installation.
+    let others = [Release.names] + (facts.nodes.allSatisfy(\.isReady) ? [Release.agents] : [])
+    return ofPeers
+      + others.filter { facts.object($0)?.object.isRolledOut == false }.map {
+        .init(
+          "\($0.title) are not ready",
+          fix: "See: kubectl -n \($0.key.namespace) get pods." + suspects)
+      }
   }
 }
 

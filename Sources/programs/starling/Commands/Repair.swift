@@ -25,7 +25,8 @@ struct Repair: AsyncParsableCommand {
       valueName: "name"))
   var cluster: String?
 
-  @Flag(help: "Also take back your edits of Starling's objects.")
+  @Flag(
+    help: "Also restore the fields that you have changed or removed. Those that you added stay.")
   var dropEdits = false
 
   @Flag(help: "Print the faults and the plan, and change nothing.")
