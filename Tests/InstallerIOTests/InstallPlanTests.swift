@@ -274,7 +274,8 @@ import Testing
     let forced = InstallPlan(
       restoring: try #require(survey.facts.saved), from: ModelCluster.release, in: survey,
       force: true)
-    #expect(forced.steps.map(\.isWait).suffix(5) == [false, true, true, true, true])
+    let afterFirstWait = forced.actions.drop { !$0.hasPrefix("wait") }
+    #expect(!afterFirstWait.isEmpty && !afterFirstWait.contains { $0.hasPrefix("change") })
   }
 
   @Test func aTagThatNeverWorkedDoesNotStay() throws {
