@@ -86,7 +86,7 @@ spec:
             - {name: STARLING_KUBERNETES_GATEWAY_NODE_IMAGE, value: starling-node}
             # Needed once. `starling token create` prints it; without it the peer waits for `starling join`.
             - {name: STARLING_JOIN_TOKEN, valueFrom: {secretKeyRef: {name: starling-join, key: token, optional: true}}}
-            # A user who may forward this Pod's ports may look, as the Role starling-reader allows.
+            # Reads through a port-forward need no key. The Role starling-reader gives that right.
             - {name: STARLING_API_UNSIGNED_READS, value: loopback}
           ports:
             - {name: gossip, containerPort: 7946, protocol: UDP}

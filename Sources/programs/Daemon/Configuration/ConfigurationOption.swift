@@ -107,7 +107,7 @@ public struct ConfigurationOption: Hashable, Sendable {
       "Limit of changeset requests from one network address."),
     .init(
       "api.unsignedReads", .choice(["none", "loopback"]), "none",
-      "Who may read at api.listen without a key. In a Pod, loopback means users who may forward its port."
+      "Who may read at api.listen without a key. In a Pod, a port-forward arrives on loopback."
     ),
     .init(
       "metrics.listen", .optional(.endpoint), "127.0.0.1:7480",
