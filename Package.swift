@@ -78,8 +78,9 @@ let folders: [String: Set<String>] = [
   ],
   "slices": ["Controller", "Naming", "Slices"],
   "datapath": [
-    "CBoringGCM", "CIPsecMB", "CNode", "COpenSSL", "Netlink", "NetlinkIO", "NodeHost", "Nodes",
-    "Standalone",
+    "CBoringGCM", "CIPsecMB", "CNode", "COpenSSL", "Netlink", "NetlinkIO", "NodeHost",
+    "NodeObjects",
+    "Nodes", "Standalone",
     "Tunnel", "TunnelIO",
   ],
   "kubernetes": ["Feeds", "Kubernetes", "KubernetesIO", "Operator"],
@@ -181,11 +182,15 @@ let package = Package(
     core("Kubernetes", ["Base", "Slices"]),
     core(
       "Operator",
-      ["Base", "Controller", "Kubernetes", "Membership", "Replication", "Slices", "Tunnel"]),
+      [
+        "Base", "Controller", "Kubernetes", "Membership", "NodeObjects", "Replication", "Slices",
+        "Tunnel",
+      ]),
     core("Installer", ["Base", "Kubernetes", "Operator", "Slices"]),
     core("Netlink", ["Base"]),
     core("Standalone", ["Base", "Controller", "Slices"]),
-    core("Nodes", ["Base", "Kubernetes", "Netlink", "Slices"]),
+    core("NodeObjects", ["Base", "Kubernetes", "Slices"]),
+    core("Nodes", ["Base", "Kubernetes", "Netlink", "NodeObjects", "Slices"]),
     core(
       "Peer", ["Base", "Membership", "Replication", "SetReconciliation", "Slices"], computes: true),
     core("Diagnosis", ["Base", "Kubernetes", "Naming", "Nodes", "Operator", "Slices", "Tunnel"]),
@@ -264,7 +269,10 @@ let package = Package(
     // Between the API server and the processes that have no rights there: gateways and node agents.
     adapter(
       "Feeds",
-      ["Base", "Kubernetes", "KubernetesIO", "Nodes", "Operator", "POSIX", "Tunnel", "TunnelIO"],
+      [
+        "Base", "Kubernetes", "KubernetesIO", "NodeObjects", "Nodes", "Operator", "POSIX", "Tunnel",
+        "TunnelIO",
+      ],
       [
         .product(name: "Logging", package: "swift-log"),
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
@@ -329,7 +337,8 @@ let package = Package(
       dependencies: [
         "Admin", "API", "Base", "CLinux", "Daemon", "Inspection", "Feeds", "Host", "Identity",
         "Installer",
-        "InstallerIO", "Operator", "PeerIO", "POSIX", "Replication", "Slices", "Sockets", "Tunnel",
+        "InstallerIO", "Nodes", "Operator", "PeerIO", "POSIX", "Replication", "Slices", "Sockets",
+        "Tunnel",
         "TunnelIO",
         "Wire",
         .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -344,7 +353,9 @@ let package = Package(
       swiftSettings: settings),
     .executableTarget(
       name: "starling-node",
-      dependencies: ["Base", "Netlink", "NetlinkIO", "NodeHost", "Nodes", "POSIX", "Slices"],
+      dependencies: [
+        "Base", "Netlink", "NetlinkIO", "NodeHost", "NodeObjects", "Nodes", "POSIX", "Slices",
+      ],
       swiftSettings: settings, linkerSettings: nodeExecutable),
     .executableTarget(
       name: "starling-cni", dependencies: ["Base", "NodeHost", "Nodes", "POSIX"],
@@ -353,7 +364,8 @@ let package = Package(
     .target(
       name: "Simulator",
       dependencies: [
-        "Base", "Controller", "Kubernetes", "Membership", "Naming", "Operator", "Peer",
+        "Base", "Controller", "Kubernetes", "Membership", "Naming", "NodeObjects", "Nodes",
+        "Operator", "Peer",
         "Replication", "SetReconciliation", "Slices", "Standalone", "Tunnel",
       ],
       path: "Simulations/Simulator", swiftSettings: settings + optimised),
@@ -393,14 +405,15 @@ let package = Package(
     tests(
       "Operator",
       [
-        "Base", "Controller", "Kubernetes", "Membership", "Naming", "Nodes", "Peer", "Replication",
+        "Base", "Controller", "Kubernetes", "Membership", "Naming", "NodeObjects", "Nodes", "Peer",
+        "Replication",
         "Slices", "Tunnel",
       ]),
     tests("Installer", ["Base", "Kubernetes", "Operator", "Slices"]),
     tests("InstallerIO", ["Base", "Installer", "Kubernetes"]),
     tests("Diagnosis", ["Base", "Kubernetes", "Operator", "Replication", "Slices", "Tunnel"]),
     tests("Standalone", ["Base", "Controller", "Netlink", "Replication", "Slices"]),
-    tests("Nodes", ["Base", "Kubernetes", "Netlink"]),
+    tests("Nodes", ["Base", "Kubernetes", "Netlink", "NodeObjects", "Slices"]),
     tests(
       "Peer",
       ["Base", "Membership", "Replication", "SetReconciliation", "Simulator", "Slices"],
@@ -411,7 +424,8 @@ let package = Package(
       [
         "Admin", "API", "Base", "CLinux", "CNode", "Controller", "Feeds", "Host",
         "Identity", "Installer", "InstallerIO", "Kubernetes",
-        "KubernetesIO", "Membership", "Naming", "NodeHost", "Nodes", "Operator", "Peer", "PeerIO",
+        "KubernetesIO", "Membership", "Naming", "NodeHost", "NodeObjects", "Nodes", "Operator",
+        "Peer", "PeerIO",
         "POSIX", "Replication", "Slices", "Sockets", "Tunnel", "TunnelIO", "Wire",
         .product(name: "AsyncHTTPClient", package: "async-http-client"),
         .product(name: "Crypto", package: "swift-crypto"),

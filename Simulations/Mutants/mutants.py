@@ -356,8 +356,8 @@ MUTANTS = [
     ),
     (
         "controller: names have an address before access filters do", CONTROLLER,
-        "unfiltered: report.unfiltered",
-        "unfiltered: MUTANT ? [] : report.unfiltered",
+        "delay: local.filterDelay",
+        "delay: MUTANT ? .zero : local.filterDelay",
     ),
     (
         "controller: a new access filter lacks withdrawn addresses", "Sources/slices/Controller/FilteredImports.swift",

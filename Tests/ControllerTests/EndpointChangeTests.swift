@@ -199,7 +199,8 @@ import Testing
 
   private mutating func enforce() {
     world.set("slice/blue/access", ["mode": "Enforce"])
-    #expect(world.pass().plan?.grownImports == [], "a new filter has every address")
+    world.local.filterDelay = .seconds(3)
+    #expect(world.pass().plan?.heldImports == [:], "a new filter has every address")
   }
 
   private func withdrawnImports(_ pass: World.Pass?) -> [IPAddress]? {
@@ -212,9 +213,9 @@ import Testing
     world.export(["192.168.0.2"], from: "b")
     let pass = world.pass()
     let start = world.now.instant
-    #expect(pass.plan?.grownImports == [World.db] && withdrawnImports(pass) == before)
+    #expect(pass.plan?.changedImports == [World.db] && withdrawnImports(pass) == before)
     let later = world.pass(after: withdrawalTime - .seconds(1))
-    #expect(later.plan?.grownImports == [] && withdrawnImports(later) == before)
+    #expect(later.plan?.heldImports == [:] && withdrawnImports(later) == before)
     #expect(withdrawnImports(world.nextPass()) == [])
     #expect(world.now.instant - start == withdrawalTime)
   }
@@ -230,6 +231,6 @@ import Testing
   @Test mutating func aSliceWithoutAccessRulesKeepsNoImport() {
     world.export(["192.168.0.2"], from: "b")
     let pass = world.pass()
-    #expect(pass.plan?.grownImports == [] && withdrawnImports(pass) == [])
+    #expect(pass.plan?.heldImports == [:] && withdrawnImports(pass) == [])
   }
 }

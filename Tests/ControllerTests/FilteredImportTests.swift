@@ -8,7 +8,10 @@ import Testing
 @Suite struct FilteredImportTests {
   private var world: World
 
-  init() throws { world = try World() }
+  init() throws {
+    world = try World()
+    world.local.filterDelay = .seconds(3)
+  }
 
   private var exported: Set<IPAddress> {
     Set((world.published(by: "b") + world.published(by: "c")).map(\.address))
@@ -23,13 +26,25 @@ import Testing
     world.pass()
     let before = exported
     world.export(["192.168.0.2"], from: "b")
-    world.report.unfiltered = [World.db]
     let first = try world.pass().names?.addresses()
     let waiting = try world.pass(after: .seconds(2)).names?.addresses()
-    #expect(first == before && waiting == before)
-    world.report.unfiltered = []
-    let released = try world.pass().names?.addresses()
+    // The old endpoint of b stays as a last resort, and that of c is better.
+    #expect(first == waiting && first?.isSubset(of: before) == true && first?.isEmpty == false)
+    let released = try world.nextPass()?.names?.addresses()
     #expect(released == exported && exported != before)
+  }
+
+  @Test mutating func eachAddressWaitsItsOwnTime() throws {
+    func given(after pause: Duration) -> Int? {
+      let view = world.pass(after: pause).plan?.viewOfClients
+      return view?.slices["blue"]?.service(World.db)?.export(of: "b")?.endpoints.count
+    }
+    setMode("Enforce")
+    world.pass()
+    world.export(["192.168.0.1", "192.168.0.2"], from: "b")
+    let first = given(after: .seconds(1))
+    world.export(["192.168.0.1", "192.168.0.2", "192.168.0.3"], from: "b")
+    #expect([first] + [2, 1, 1, 1].map { given(after: .seconds($0)) } == [1, 1, 2, 2, 3])
   }
 
   @Test mutating func aNewFilterHasTheAddressesThatWereJustWithdrawn() {
@@ -48,9 +63,9 @@ import Testing
     setMode("DryRun")
     world.pass()
     world.export(["192.168.0.2"], from: "b")
-    let soon = world.pass(after: .seconds(1)).plan?.grownImports
+    let soon = world.pass(after: .seconds(1)).plan?.heldImports
     world.export(["192.168.0.3"], from: "b")
-    let later = world.pass(after: .seconds(60)).plan?.grownImports
-    #expect(soon == [World.db] && later == [])
+    let later = world.pass(after: .seconds(60)).plan?.heldImports
+    #expect(soon?["blue"]?[World.db] != nil && later == [:])
   }
 }

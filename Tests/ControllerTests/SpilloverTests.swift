@@ -235,14 +235,4 @@ import Testing
     set("cluster/a", ["drained": true, "drainStart": 0, "drainEnd": .integer(Int64(now) + 9_000)])
     #expect(try selected() == "aa")
   }
-
-  @Test mutating func newEndpointsWaitForTheAccessFilters() throws {
-    set("slice/blue/access", ["mode": "Enforce"])
-    policy(["order": ["cluster/b"]])
-    set("slice/blue/access/all", ["name": "all", "from": ["cluster": "a"], "to": ["service": "*"]])
-    #expect(try selected() == "bbbb")
-    try export("b", ready: 5, of: 5)
-    #expect(try selected() == "bbbb")
-    #expect(try selected(after: 2) == "bbbbb")
-  }
 }

@@ -1,18 +1,24 @@
 """A node places the connections to a ClusterIP before kube-proxy does, with real packets."""
 
 import collections
+import json
+import os
+import re
 import socket
 import subprocess
+import time
+import unittest.mock
 
 import pytest
 
-from lab import clusters, node_lab, wire
+from lab import clusters, nft_releases, node_lab, wire
 from test_nodes import NodeCase
 
 TABLE = ["nft", "list", "table", "inet", "starling-divert"]
+LEASE_SECONDS = 30
 
 
-class Diversions(NodeCase):
+class Case(NodeCase):
     cluster_ip = "10.96.0.20"
 
     def at(self, address, port=80):
@@ -23,7 +29,8 @@ class Diversions(NodeCase):
         node = side.nodes[0]
 
         def rules():
-            return subprocess.run(node.host.command(TABLE), capture_output=True, text=True).stdout
+            listed = subprocess.run(node.host.command(TABLE), capture_output=True, text=True).stdout
+            return re.sub(r"meta time .*", "<the lease>", listed)
         before = rules()
         entry = {"clusterIP": self.at(self.cluster_ip, 8000), "transport": "TCP", **fields}
         node.settings = {"diversions": [entry]} if fields else {}
@@ -34,6 +41,8 @@ class Diversions(NodeCase):
     def answers(self, pod, count):
         return collections.Counter(self.get(pod, self.cluster_ip, 8000, timeout=30) for _ in range(count))
 
+
+class Diversions(Case):
     def test_shares_of_members_and_outsiders(self):
         family = self.families[0]
         a, b, both = self.sides("service")
@@ -107,3 +116,81 @@ class Diversions(NodeCase):
 class DiversionsIPv6(Diversions):
     families = (node_lab.V6,)
     cluster_ip = "fd96::20"
+
+
+class Lifetime(Case):
+    """All of a member's connections are diverted, so each answer shows whether the diversion is in force."""
+
+    def build(self):
+        family = self.family
+        self.a, b, both = self.sides("service")
+        self.node = self.a.nodes[0]
+        self.client = self.node.pod("client", "shop")
+        self.serve(self.node.pod("own", "shop"), "own")
+        self.serve(b.nodes[0].pod("remote", "shop", export=77), "remote")
+        self.node.host.check(["nft", (
+            "table ip proxy { chain services { type nat hook prerouting priority dstnat; "
+            f"ip daddr {self.cluster_ip} tcp dport 8000 dnat to {self.at(family.pod(0, 3))}; }}; }}")])
+        node_lab.start_tunnels(self.lab, both)
+        self.a.start()
+        b.start()
+        self.reaches(self.client, family.at("b", 77), "remote")
+        self.reaches(self.client, self.cluster_ip, "own", 8000)
+        self.divert(self.a, permille=1000, targets=[self.at(family.at("b", 77))], local=[self.at(family.pod(0, 3))])
+
+    def answers_for(self, seconds):
+        seen, end = set(), time.monotonic() + seconds
+        while time.monotonic() < end:
+            seen |= set(self.answers(self.client, 1))
+            time.sleep(0.1)
+        return seen
+
+    def kill_agent(self):
+        self.node.agent.kill()
+        self.node.agent.wait()
+
+    def test_it_survives_a_restart_of_the_agent_and_ends_without_one(self):
+        self.build()
+        self.kill_agent()
+        self.assertEqual(self.answers_for(10), {"remote"})
+        self.node.agent = self.a.agent(self.node.host, "node0")
+        # Longer than the first agent's lease. No document comes, as in an outage of the API server.
+        self.assertEqual(self.answers_for(LEASE_SECONDS - 8), {"remote"})
+        self.kill_agent()
+        self.assertEqual(self.answers_for(LEASE_SECONDS + 1), {"remote", "own"})
+        self.assertEqual(set(self.answers(self.client, 20)), {"own"})
+        self.assertIn("unreachable", self.node.host.check(["ip", "route", "show", "table", "7901"]))
+
+    def test_it_ends_with_the_last_gateway_and_returns_with_it(self):
+        self.build()
+        self.a.gateways[0].ip("link set eth0 down")
+        clusters.eventually(lambda: self.get(self.client, self.cluster_ip, 8000, timeout=1) == "own", LEASE_SECONDS,
+                            "the Service is back on its own Pod", 0.2)
+        self.assertEqual(set(self.answers(self.client, 20)), {"own"})
+        self.a.gateways[0].ip("link set eth0 up")
+        self.reaches(self.client, self.cluster_ip, "remote", 8000)
+
+    def test_it_comes_back_when_another_program_takes_it_away(self):
+        self.build()
+        for damage in ("delete", "flush"):
+            self.node.host.check(["nft", f"{damage} table inet starling-divert"])
+            self.reaches(self.client, self.cluster_ip, "remote", 8000)
+        # As an admin saves and restores a ruleset.
+        self.node.host.check(["nft", "--check", self.node.host.check(TABLE)])
+
+    @pytest.mark.slow
+    @pytest.mark.skipif(not nft_releases.mirror(), reason="it needs a mirror of Debian")
+    def test_the_oldest_nft_loads_an_access_filter_and_reads_the_lease(self):
+        folder = nft_releases.folder(nft_releases.OLDEST)
+        with unittest.mock.patch.dict(os.environ, PATH=f"{folder}:{os.environ['PATH']}"):
+            self.build()
+        remote = self.family.at("b", 77)
+        for addresses, is_allowed in (([], False), ([remote], True), ([self.family.at("b", 78)], False)):
+            permitted = {"addresses": [self.family.at("b", 99), *addresses], "permits": [{"rule": "all"}]}
+            self.node.settings["access"] = {
+                "enforced": True, "groups": {"_all": self.node.sources[self.family]}, "outbound": [permitted]}
+            self.a.write()
+            clusters.eventually(lambda is_allowed=is_allowed: self.fails(self.client, remote) != is_allowed, 30,
+                                "the filter has the new address", 0.1)
+        self.assertEqual(json.loads((self.lab.directory / "a-node0.json.status").read_text())["problem"], "")
+        self.node.host.check([str(folder / "nft"), "--check", self.node.host.check([str(folder / "nft"), *TABLE[1:]])])

@@ -36,6 +36,7 @@ FROM_MAP = r"map from-blue {\n  type ipv4_addr : ipv4_addr\n  elements = { %s }\
 ENDPOINT = r"(- address: .*\n)((?: +(?:pod|ports|- \{port).*\n)+ +service: \w+/(\w+)\n)( +target: 10\.244\.%s\n)"
 REVERSE = "the cluster's DNS forwards the reverse zones of its slices"
 COPIES = "the standby name server has to know which cluster's copy answers at the Service's port"
+TABLES = "a NodeNetwork says whether it goes with NodeTables, and with which"
 EVICTION = "a gateway must not keep its node from scaling down"
 ISOLATED = "isolation admits the ordinary name of an import, for CNIs that match before translation"
 CLUSTER_IP, DERIVED_IPS = "    - ipBlock: {cidr: <ClusterIP of %s>/32}\n", r"(?:.*<ClusterIP of starling-.*\n)+"
@@ -66,6 +67,8 @@ INTENDED: list[Difference] = [
                FROM_MAP % "10.100.0.10 : 10.11.4.129", NAMED),
     Difference("kubernetes/*/*: NodeNetwork *", ENDPOINT % r"(?:1\.\d+|2\.40)", HOSTNAME % 0, NAMED),
     Difference("kubernetes/*/*: NodeNetwork *", ENDPOINT % r"2\.[12]0", HOSTNAME % 1, NAMED),
+    Difference("kubernetes/*/*: NodeNetwork *", r"(?m)^    overlay: \w+\n", r"\g<0>    revision: <digest>\n", TABLES),
+    Difference("kubernetes/*/*: NodeNetwork *", r"(?m)^  underlay: ", r"  table: Copied\n\g<0>", TABLES),
     Difference("kubernetes/*/*: ConfigMap kube-system/coredns", "clusterset.local:53 {",
                "clusterset.local:53 11.10.in-addr.arpa:53 12.10.in-addr.arpa:53 {", REVERSE),
     Difference("kubernetes/3-*/b: ConfigMap kube-system/coredns", r" 11\.10\.in-addr\.arpa:53", "", REVERSE),

@@ -4,13 +4,15 @@ Each request has its own lookup and connection, and gets one attempt. The server
 sleep, as a rollout without loss requires inside one cluster too. `test_routine_changes.py` has a short form.
 STARLING_TEST_ROUNDS sets the number of rollouts and removals."""
 
+import json
 import math
 import os
+import subprocess
 
 import pytest
 
 from lab import installed
-from lab.clusters import eventually
+from lab.clusters import binaries, eventually
 from lab.installed import HOME, NAMESPACE
 from lab.ordinary_changes import (
     Application,
@@ -151,6 +153,28 @@ def test_rollouts_under_access_rules(pair, manifest):
     roll_out(FEW,
              (Application(first, "guarded-1", has_probe=False), second),
              (Application(second, "guarded-2", replicas=2), first))
+
+
+def test_a_nodes_document_from_a_list_of_objects(pair, manifest, tmp_path):
+    """The pipeline of docs/nodes.md, also as scripts for earlier releases have it."""
+    apply_slice(manifest, access={"rules": [ALLOW_CLIENTS]})
+    node = installed.kubectl(pair[0], "-n", NAMESPACE, "get", "pods", "-lapp=client",
+                             "-ojsonpath={.items[0].spec.nodeName}")
+    kubeconfig, listing, document = (tmp_path / name for name in ("kubeconfig", "n.json", "out.json"))
+    kubeconfig.write_text(installed.kubectl(pair[0], "config", "view", "--minify", "--flatten"))
+
+    def feed(kinds, access):
+        listing.write_text(installed.kubectl(pair[0], "get", kinds, "-o", "json"))
+        command = [binaries() / "starling-node-feed", "--from", listing, "--node", node, "--document", document]
+        return subprocess.run(command, env=os.environ | {"KUBECONFIG": str(access)}, capture_output=True, text=True)
+    for kinds, access in (("nodenetworks,nodetables", tmp_path / "none"), ("nodenetworks", kubeconfig)):
+        done = feed(kinds, access)
+        assert done.returncode == 0, done.stderr
+        outbound = json.loads(document.read_text())["slices"][0]["access"]["outbound"]
+        assert {permit["rule"] for one in outbound for permit in one["permits"]} == {ALLOW_CLIENTS["name"]}
+        document.unlink()
+    refused = feed("nodenetworks", tmp_path / "none")
+    assert (refused.returncode, "nodenetworks,nodetables" in refused.stderr, document.exists()) == (1, True, False)
 
 
 def test_removals_under_access_rules(pair, manifest):

@@ -27,7 +27,7 @@ UNUSED_HERE = [
     # Only with the data path gateways.
     "starling-gateway: nodenetworks/status",
     # For people.
-    "starling-view: slices, clusterpeers, slicegateways, nodenetworks, signedchangesets",
+    "starling-view: slices, clusterpeers, slicegateways, nodenetworks, nodetables, signedchangesets",
     "starling-view: serviceexports, serviceimports",
     "starling-edit: serviceexports",
     "starling-reader: pods", "starling-reader: pods/portforward"]

@@ -113,7 +113,6 @@ def test_diverted_flows_stay_when_other_services_appear(weighted):
             calls.wait_for_answers(count=200)
 
 
-@pytest.mark.xfail(raises=WorseOff, reason="diversions stay in the kernel when the peers and the gateways are gone")
 def test_diversions_end_with_the_gateways(weighted):
     with stopped(PEER, *BOTH_GATEWAYS):
         time.sleep(DIVERSION_SECONDS)

@@ -18,6 +18,8 @@ private struct Watched {
   var refusals: [APIResponse] = []
   /// A list without pages is more than the transport takes.
   var isTooLarge = false
+  /// So is a page of more objects.
+  var largestPage = Int.max
 
   init(pageSize: Int = 3, optional: Bool = false, limits: ObjectStore.Limits = .standard) {
     var configuration = WatchConfiguration(.services)
@@ -45,6 +47,9 @@ private struct Watched {
       if !refusals.isEmpty { return handle(.answered(call, refusals.removeFirst())) }
       if isTooLarge, !isStream, CollectionServer.query(request)["limit"] == nil {
         server.tokensExpire = false
+        return handle(.ended(call, .tooLarge))
+      }
+      if Int(CollectionServer.query(request)["limit"] ?? "") ?? 0 > largestPage {
         return handle(.ended(call, .tooLarge))
       }
       guard isStream else { return handle(.answered(call, server.answer(list: request))) }
@@ -223,6 +228,15 @@ private struct Watched {
     world.advance(.seconds(10))
     #expect(world.events.contains(.failed(.tooLarge)))
     #expect(world.isEqual && world.machine.isSynced)
+  }
+
+  @Test func aPageThatIsTooLargeIsHalved() {
+    var world = Watched(pageSize: 16)
+    for index in 0..<10 { world.server.write("s\(index)", value: 1) }
+    world.largestPage = 5
+    world.handle(.start)
+    world.advance(.seconds(10))
+    #expect(world.events.count { $0 == .failed(.tooLarge) } == 2 && world.isEqual)
   }
 
   @Test func aCutLineIsToldAgain() {

@@ -30,13 +30,6 @@ import Testing
     #expect(try fixture.code("b.web.shop.svc.slice.local") == "nameError")
   }
 
-  @Test func newEndpointsWaitWhileTheClusterHasOthers() throws {
-    var fixture = try Fixture()
-    let new = try #require(IPAddress("10.11.16.6"))
-    fixture.reachability.capacities[Self.web] = ["b": Capacity(usual: 2, steady: 2, warming: [new])]
-    #expect(try fixture.texts("b.web.shop.svc.slice.local") == ["10.11.16.5"])
-  }
-
   @Test(arguments: [false, true])
   func theOwnCopyAnswersOnTheServicesPort(hasOtherPort: Bool) throws {
     var fixture = try Fixture()

@@ -1,5 +1,6 @@
 import Base
 import Kubernetes
+import NodeObjects
 import Testing
 
 @testable import Nodes
@@ -32,18 +33,36 @@ import Testing
     ]
   }
 
+  private func objects(_ specs: [String: JSON]) -> ClusterObjects {
+    var out = ClusterObjects()
+    for (name, spec) in specs {
+      out.put(KubernetesObject(.nodeNetworks, ObjectKey(name: name), ["spec": spec]), .nodeNetworks)
+    }
+    out[.neighbours] = out[.nodeNetworks]
+    return out
+  }
+
+  private func composed(_ subject: NodeComposer.Subject, _ specs: [String: JSON]) throws
+    -> NodeDocument?
+  {
+    var composer = NodeComposer(subject)
+    return try composer.compose(objects(specs), changed: .all).map {
+      try NodeDocument(JSON(parsing: $0.bytes))
+    }
+  }
+
   @Test func othersLieBehindTheirNodes() throws {
     let networks = [
       "n1": spec(1, endpoints: ["10.11.16.77"]), "n2": spec(2, endpoints: ["10.11.16.78"]),
       "n3": spec(3, chunk: "10.11.20.0/26"),
     ]
-    let document = try NodeDocument(try #require(NodeComposer.node("n1", of: networks)))
+    let document = try #require(try composed(.node("n1"), networks))
     let slice = document.slices[0]
     #expect(document.underlay.description == "192.0.2.11" && document.role == .node)
     #expect(
       slice.nodes.map { $0.behind.map(\.description) } == [["10.11.16.78/32"], ["10.11.20.0/26"]])
     #expect(slice.nodes.map(\.underlay.description) == ["192.0.2.12", "192.0.2.13"])
-    #expect(NodeComposer.node("n9", of: networks) == nil)
+    #expect(try composed(.node("n9"), networks) == nil)
   }
 
   @Test func anEndpointLiesInOnePlace() throws {
@@ -53,7 +72,7 @@ import Testing
       "n5": spec(5),
     ]
     func behind(_ node: String) throws -> [[String]] {
-      try NodeDocument(try #require(NodeComposer.node(node, of: networks))).slices[0].nodes
+      try #require(try composed(.node(node), networks)).slices[0].nodes
         .map { $0.behind.map(\.description) }
     }
     #expect(try behind("n1") == [[], [], []])
@@ -63,7 +82,7 @@ import Testing
   @Test func gatewaysAreToldOfTheNodes() throws {
     let networks = ["n1": spec(1), "n2": spec(2, endpoints: ["10.11.16.78"])]
     let gateway = try #require(IPAddress("192.0.2.2"))
-    let document = try NodeDocument(try #require(NodeComposer.gateway(gateway, of: networks)))
+    let document = try #require(try composed(.gateway(gateway), networks))
     #expect(document.role == .gateway)
     #expect(document.slices[0].nodeAddress.description == "10.11.16.1")
     // And of one another: a packet for one may come out of another one's tunnel.
@@ -72,7 +91,7 @@ import Testing
     #expect(nodes[2].address.description == "10.11.16.2")
     #expect(nodes[2].underlay.description == "192.0.2.3")
     let stranger = try #require(IPAddress("192.0.2.9"))
-    #expect(NodeComposer.gateway(stranger, of: networks) == nil)
+    #expect(try composed(.gateway(stranger), networks) == nil)
   }
 
   @Test func gatewaysAreToldWhatIsExported() {
@@ -94,8 +113,10 @@ import Testing
         spec(2, endpoints: ["10.11.16.77", "10.11.16.80", "10.11.16.81"]),
         ["shop/web", nil, "nonsense"]),
     ]
+    var neighbourhood = Neighbourhood(.nodeNetworks)
+    neighbourhood.update(objects(networks), changed: .all)
     #expect(
-      NodeComposer.services(of: networks) == [
+      neighbourhood.services == [
         ["slice": "blue", "namespace": "shop", "name": "db", "addresses": ["10.11.16.79"]],
         [
           "slice": "blue", "namespace": "shop", "name": "web",
@@ -114,7 +135,7 @@ import Testing
       ]
     ]
     spec["slices"] = [slice]
-    let document = try NodeDocument(try #require(NodeComposer.node("n1", of: ["n1": spec])))
+    let document = try #require(try composed(.node("n1"), ["n1": spec]))
     let attachment = Nodes.Attachment(
       id: try #require(AttachmentID("c1@eth0")), network: "lab", namespace: "shop", pod: "web-0",
       slice: "blue", address: try #require(IPAddress("10.11.20.5")),

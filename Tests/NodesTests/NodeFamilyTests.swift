@@ -1,5 +1,6 @@
 import Base
 import Kubernetes
+import NodeObjects
 import Testing
 
 @testable import Nodes
@@ -52,7 +53,7 @@ import Testing
     let plan = try plan([v4, v6], withoutIPv6: "off")
     #expect(plan.unserved == ["red": "off"])
     #expect(!plan.usesIPv6 && !plan.rules.contains("red"))
-    #expect(plan.items.allSatisfy { $0.deviceName == "sx-blue" })
+    #expect(plan.routing.items.allSatisfy { $0.deviceName == "sx-blue" })
     #expect(plan.link.host.routes.map(\.destination.description) == ["10.11.0.0/16"])
     #expect(plan.link.host.addresses.allSatisfy { $0.family == .v4 })
   }
@@ -171,7 +172,7 @@ import Testing
     ] {
       var slice = v6
       slice[field] = value
-      #expect(throws: NodeDocument.Problem.self, "\(field)") { try plan([slice]) }
+      #expect(throws: FieldProblem.self, "\(field)") { try plan([slice]) }
     }
   }
 }

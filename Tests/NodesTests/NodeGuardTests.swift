@@ -1,5 +1,6 @@
 import Base
 import Netlink
+import NodeObjects
 import Testing
 
 @testable import Nodes
@@ -49,7 +50,7 @@ import Testing
       pod: "web", slice: "blue", address: try #require(IPAddress("10.11.17.3")),
       cidr: try #require(IPPrefix(range)), mtu: 1420)
     let running = try plan(["overlay": "pod"], withoutPlugin: .failed("no"), attachments: [link])
-    #expect(!running.isIdle && !running.items.isEmpty && running.unserved["blue"] != nil)
+    #expect(!running.isIdle && !running.routing.items.isEmpty && running.unserved["blue"] != nil)
   }
 
   @Test func theFamilyThatANodeLacksIsGuarded() throws {

@@ -1,6 +1,7 @@
 import Base
 import Kubernetes
 import Netlink
+import NodeObjects
 import Testing
 
 @testable import Nodes
@@ -45,7 +46,7 @@ import Testing
   }
 
   private func hops(_ plan: NodePlan) -> [[String]] {
-    plan.items.compactMap {
+    plan.routing.items.compactMap {
       if case .route(let to, let hops, _) = $0, to.description == "10.11.0.0/16" {
         hops.map(\.description)
       } else {
@@ -83,8 +84,9 @@ import Testing
   @Test func nothingIsDoneTwice() throws {
     let plan = try plan()
     #expect(
-      KernelPlan.commands(desired: plan.items, observed: plan.items, namespace: "s").isEmpty)
-    let all = KernelPlan.commands(desired: plan.items, observed: [], namespace: "s")
+      KernelPlan.commands(desired: plan.routing.items, observed: plan.routing.items, namespace: "s")
+        .isEmpty)
+    let all = KernelPlan.commands(desired: plan.routing.items, observed: [], namespace: "s")
     #expect(all.first?.arguments.hasPrefix("link add sx-blue netns s mtu 1420") == true)
     #expect(all.first?.isInside == false)
   }
@@ -99,7 +101,7 @@ import Testing
       ]
       let observed = KernelReader.items(
         links: [link], addresses: [], routes: [], neighbours: [], forwarding: [])
-      return KernelPlan.commands(desired: plan.items, observed: observed, namespace: "s")
+      return KernelPlan.commands(desired: plan.routing.items, observed: observed, namespace: "s")
         .map(\.arguments).filter { $0.hasPrefix("link") }
     }
     #expect(commands(["BROADCAST", "UP"]).isEmpty)
@@ -113,13 +115,13 @@ import Testing
     large.slices[0].tunnelMTU = 8_920
     let wide = NodePlan(large, nodeMTU: 9_000, dead: [:], attachments: [])
     let commands = KernelPlan.commands(
-      desired: wide.items, observed: try plan().items, namespace: "s")
+      desired: wide.routing.items, observed: try plan().routing.items, namespace: "s")
     #expect(commands.map(\.arguments) == ["link set sx-blue mtu 8920"] && commands[0].isInside)
   }
 
   /// A gateway that is asked over another one would seem dead with it.
   @Test func neighboursAreMetStraight() throws {
-    let lines = KernelPlan.commands(desired: try plan().items, observed: [], namespace: "s")
+    let lines = KernelPlan.commands(desired: try plan().routing.items, observed: [], namespace: "s")
       .map(\.arguments)
     let direct = lines.filter { $0.hasSuffix("proto 83 dev sx-blue") }
     #expect(
@@ -134,8 +136,8 @@ import Testing
 
   /// A hop that changes is replaced in one step; an obsolete one goes.
   @Test func changesAreSmall() throws {
-    let before = try plan().items
-    let after = try plan(["10.11.16.1"]).items
+    let before = try plan().routing.items
+    let after = try plan(["10.11.16.1"]).routing.items
     let commands = KernelPlan.commands(desired: after, observed: before, namespace: "s")
     #expect(
       commands.map(\.arguments) == [
@@ -193,7 +195,7 @@ import Testing
       #"{"underlay":"192.0.2.1","role":"x","slices":[]}"#,
     ] {
       let json = try JSON(parsing: text)
-      #expect(throws: NodeDocument.Problem.self) { try NodeDocument(json) }
+      #expect(throws: FieldProblem.self) { try NodeDocument(json) }
     }
   }
 }

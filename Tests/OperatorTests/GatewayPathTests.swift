@@ -1,6 +1,7 @@
 import Base
 import Controller
 import Kubernetes
+import NodeObjects
 import Nodes
 import Operator
 import Replication
@@ -54,7 +55,7 @@ import Testing
 
   private func document(_ replica: Int = 0) throws -> NodeDocument {
     let address = try #require(IPAddress("10.100.9.\(replica + 1)"))
-    return try NodeDocument(try #require(NodeComposer.gateway(address, of: world.networks)))
+    return try #require(try world.document(of: .gateway(address)))
   }
 
   /// The endpoints that kube-proxy has for imports.
@@ -78,6 +79,17 @@ import Testing
     }
     #expect(borrowed.map { K8s.EndpointSlice($0).endpoints.count(where: \.isReady) } == [2])
     #expect(proxied == gateways)
+  }
+
+  @Test mutating func theRemovalOfAnEndpointIsWrittenFirst() throws {
+    remote.pod("next", "10.100.0.3", on: "node0")
+    remote.export("web", "10.100.0.3", on: "node0")
+    try remote.settle()
+    world.apply(remote.last.writes)
+    world.objects[.networkPolicies] = ObjectStore()
+    world.apply([RegisterWrite(path: "slice/bench/isolation", value: ["enabled": true])])
+    let types = world.plan([.nodeNetworks, .networkPolicies]).map(\.id.type)
+    #expect(types == [.nodeNetworks, .nodeNetworks, .networkPolicies])
   }
 
   @Test mutating func ownPodsServeUntilTheGatewaysHaveThePort() throws {
@@ -114,7 +126,7 @@ import Testing
       let closed = (0..<2).map { AddressAllocator.gateway($0, in: slice.block) }
       #expect(slice.nodeAddress != sibling && !closed.contains(slice.nodeAddress))
       #expect(slice.sources.map(\.description) == ["10.100.0.2", "10.100.1.2"])
-      let item = try #require(slice.imports.first)
+      let item = try #require(slice.imports?.first)
       #expect(item.targets == [IPEndpoint(target, port: 80)])
       #expect(proxied == ["10.100.9.1:\(item.port)", "10.100.9.2:\(item.port)"])
     }
@@ -146,14 +158,14 @@ import Testing
     let before = proxied
     remote.export("api", "10.100.0.2", on: "node0")
     try settle(slow: 1)
-    #expect(try document(1).slices.first?.imports.count == 2)
+    #expect(try document(1).slices.first?.imports?.count == 2)
     #expect(proxied == before)
     try settle()
     #expect(proxied.count == 4 && proxied.isSuperset(of: before))
   }
 
   @Test mutating func aNewLeaderKeepsAPortThatItWouldNotHaveChosen() throws {
-    let old = try #require(try document().slices.first?.imports.first).port
+    let old = try #require(try document().slices.first?.imports?.first).port
     let moved = old == 20_000 ? 20_001 : 20_000
     for name in Self.names {
       var network = try #require(world.network(of: name))
@@ -173,9 +185,9 @@ import Testing
     remote.remove(.serviceExports, "shop", "web")
     try settle()
     #expect(proxied.isEmpty)
-    #expect(try document().slices.first?.imports.count == 1)
+    #expect(try document().slices.first?.imports?.count == 1)
     try world.settle(Self.types, after: .seconds(6))
-    #expect(try document().slices.first?.imports.isEmpty == true)
+    #expect(try document().slices.first?.imports?.isEmpty == true)
   }
 
   @Test mutating func anEndpointIsReadyOnceAllReadyGatewaysServeIt() throws {

@@ -2,6 +2,8 @@ import Base
 import Controller
 import Kubernetes
 import Naming
+import NodeObjects
+import Nodes
 import Operator
 import Replication
 import Slices
@@ -32,10 +34,13 @@ import Tunnel
     }
   }
 
-  private mutating func exportFromB(_ address: String, type: ServiceType = .clusterSetIP) throws {
+  private mutating func exportFromB(_ addresses: String..., type: ServiceType = .clusterSetIP)
+    throws
+  {
     let export = ServiceExport(
       cluster: "b", service: web, type: type, ports: [ServicePort(name: "http", port: 80)])
-    let shard = ExportShard(endpoints: [ServiceEndpoint(address: try #require(IPAddress(address)))])
+    let shard = ExportShard(
+      endpoints: addresses.compactMap { IPAddress($0) }.map { .init(address: $0) })
     let path = "slice/bench/export/b/shop/web"
     world.apply([
       RegisterWrite(scope: .slice("bench"), path: path, value: export.value),
@@ -57,18 +62,23 @@ import Tunnel
 
   /// The remote addresses that the node's access filter knows.
   private var filtered: [String] {
-    let outbound = world.slice(on: "node0").at("access", "outbound")?.array ?? []
+    let access = (try? world.document(of: .node("node0")))?.slices.first?.access
+    let outbound = access?.json["outbound"]?.array ?? []
     return outbound.flatMap { $0["addresses"]?.array ?? [] }.compactMap(\.string).sorted()
   }
 
-  /// Replaces the only endpoint of cluster b in an enforcing slice. The node has not applied its new filter.
-  private mutating func replaceFilteredEndpoint() throws {
+  private mutating func enforce() {
     world.apply([
       RegisterWrite(path: "slice/bench/access", value: ["mode": "Enforce"]),
       RegisterWrite(
         path: "slice/bench/access/web",
         value: ["name": "web", "from": ["cluster": "a"], "to": ["service": "shop/web"]]),
     ])
+  }
+
+  /// Replaces the only endpoint of cluster b in an enforcing slice. The node may not have its new filter yet.
+  private mutating func replaceFilteredEndpoint() throws {
+    enforce()
     try exportFromB(old)
     try settleAndAcknowledge()
     #expect(listed() == [old] && filtered == [old])
@@ -77,26 +87,39 @@ import Tunnel
     #expect(listed() == [old] && filtered == [old, new])
   }
 
-  @Test mutating func clientsMoveOnceTheFiltersKnowTheNewAddress() throws {
+  @Test mutating func clientsMoveOnceTheFiltersHaveHadThreeSeconds() throws {
     try replaceFilteredEndpoint()
-    world.acknowledge("node0")
+    try settle(after: .milliseconds(2_800))
+    #expect(
+      listed() == [old]
+        && world.peer.controller.nextDeadline == world.now.instant + .milliseconds(100))
     try settle()
     #expect(listed() == [new] && filtered == [old, new])
     try settle(after: .seconds(60))
     #expect(filtered == [new])
   }
 
-  @Test mutating func aSlowNodeDelaysClientsForThreeSecondsAtMost() throws {
-    try replaceFilteredEndpoint()
-    try settle(after: .milliseconds(2_800))
-    #expect(listed() == [old] && world.last.report.recheckAfter == .milliseconds(100))
+  @Test mutating func aRemovedEndpointDoesNotWaitForANewOne() throws {
+    let other = "10.11.32.22"
+    enforce()
+    try exportFromB(old, other)
+    try settleAndAcknowledge()
+    try exportFromB(new, other)
+    // Nodes that join meanwhile have their writes waiting too.
+    for number in 1...30 { world.node("node\(number)", "192.0.2.\(20 + number)") }
     try settle()
-    #expect(listed() == [new])
+    #expect(listed() == [other] && filtered == [old, new, other])
+    let types = world.last.actions.map(\.id.type)
+    #expect(types.first == .endpointSlices && types.count { $0 == .nodeNetworks } == 30)
+    #expect(!types.drop { $0 == .endpointSlices }.contains(.endpointSlices))
+    try settle(after: .seconds(3))
+    #expect(listed() == [new, other])
   }
 
   @Test(arguments: [true, false])
   mutating func aRestartedPeerKeepsAWithdrawnAddressInTheFilters(keepsRule: Bool) throws {
     try replaceFilteredEndpoint()
+    try settle(after: .seconds(3))
     try settleAndAcknowledge()
     world.restart(keeping: false)
     try settle()

@@ -1,8 +1,16 @@
 import Base
+import NodeObjects
 import Slices
 import Testing
 
 @testable import Operator
+
+extension NodeDiversions {
+  fileprivate func json(of slice: String, on node: String) -> JSON? {
+    let all = copies(of: slice, for: node)
+    return all.isEmpty ? nil : .array(all.map(\.json))
+  }
+}
 
 struct NodeDiversionsTests {
   private func diversions(services: Int, endpoints: Int, permille: Int = 500) -> NodeDiversions {
@@ -17,7 +25,7 @@ struct NodeDiversionsTests {
       return (ServiceName(namespace: "shop", name: "web\(number)"), [diversion])
     }
     var out = NodeDiversions()
-    _ = out.update(Dictionary(uniqueKeysWithValues: pairs), now: .zero)
+    _ = out.update(.all, Dictionary(uniqueKeysWithValues: pairs), now: .zero)
     return out
   }
 
@@ -38,7 +46,8 @@ struct NodeDiversionsTests {
         slice: "blue", address: IPAddress(v4: 1), transport: .tcp, port: 80, permille: 1000,
         isSticky: false, targets: [IPEndpoint(IPAddress(v4: 2), port: 80)], isHandover: isHandover)
       _ = all.update(
-        [ServiceName(namespace: "shop", name: "web"): [diversion]], now: .zero + .seconds(seconds))
+        .all, [ServiceName(namespace: "shop", name: "web"): [diversion]],
+        now: .zero + .seconds(seconds))
       return all.json(of: "blue", on: "node0") != nil
     }
     #expect(!isDiverted(at: 0))
@@ -60,13 +69,13 @@ struct NodeDiversionsTests {
     let lists = (0..<40).map {
       all.json(of: "blue", on: "node\($0)")?.array?.first?["targets"]?.array ?? []
     }
-    #expect(lists.allSatisfy { $0.count == NodeDiversions.listLimit })
+    #expect(lists.allSatisfy { $0.count == NodeDiversion.endpointLimit })
     #expect(Set(lists.joined()).count == 200)
   }
 
   @Test func aNodeNetworkStaysSmall() throws {
     let json = try #require(diversions(services: 1_100, endpoints: 20).json(of: "blue", on: "n"))
-    #expect(json.array?.count == NodeDiversions.limit)
+    #expect(json.array?.count == NodeDiversion.limit)
     #expect(json.bytes.count < 400_000)
   }
 }

@@ -183,6 +183,8 @@ import Testing
     } else {
       export("web", 0, 2)
     }
+    // The lab has only these objects, as a peer without NodeTables writes them.
+    world.objects[.nodeTables] = nil
     try world.settle()
     let list = JSON.object([
       "items": .array(

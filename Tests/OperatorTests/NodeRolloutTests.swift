@@ -1,7 +1,8 @@
 import Base
 import Kubernetes
-import Operator
 import Testing
+
+@testable import Operator
 
 @Suite struct NodeRolloutTests {
   private var objects = ClusterObjects()
@@ -43,6 +44,9 @@ import Testing
       #expect(NodeAcknowledgement(network) == failure)
       objects.put(network, .nodeNetworks)
     }
-    #expect(NodeAcknowledgement.unserved(in: objects) == ["blue": "node b: no IPv6"])
+    #expect(
+      NodeAcknowledgement.unserved(among: ["a", "b", "c"], in: objects) == [
+        "blue": "node b: no IPv6"
+      ])
   }
 }

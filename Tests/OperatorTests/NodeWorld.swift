@@ -1,6 +1,7 @@
 import Base
 import Controller
 import Kubernetes
+import Nodes
 import Operator
 import Replication
 import Slices
@@ -47,7 +48,7 @@ struct NodeWorld {
     apply(try SlicePlan(applying: manifest, to: registers).writes)
     let types: [ResourceType] = [
       .namespaces, .services, .endpointSlices, .serviceExports, .serviceImports, .pods, .nodes,
-      .nodeNetworks, .sliceGateways,
+      .nodeNetworks, .nodeTables, .sliceGateways,
     ]
     for type in types { objects[type] = ObjectStore() }
     put(.namespaces, "", "shop")
@@ -195,12 +196,14 @@ struct NodeWorld {
     statements = last.events.filter {
       $0["type"] == "Warning" && $0.at("regarding", "kind") == "Slice"
     }.map { "\($0.at("regarding", "name")?.string ?? ""): \($0["note"]?.string ?? "")" }
-    for action in actions { try carryOut(action) }
+    // NodeNetworks go with the NodeTables.
+    let tables = last.actions.filter { $0.id.type == .nodeTables && types.contains(.nodeNetworks) }
+    for action in tables + actions { try carryOut(action) }
     return actions.map(\.id.key.name)
   }
 
   /// Carries a request out as a server does that has no rules.
-  private mutating func carryOut(_ action: ObjectDiffer.Action) throws {
+  mutating func carryOut(_ action: ObjectDiffer.Action) throws {
     if action.kind == .delete {
       return remove(action.id.type, action.id.key.namespace, action.id.key.name)
     }
@@ -267,6 +270,15 @@ struct NodeWorld {
 
   var networks: [String: JSON] {
     objects.all(.nodeNetworks).reduce(into: [:]) { $0[$1.name] = $1.spec }
+  }
+
+  /// Returns the document that a new feed would write; `nil` if it would wait.
+  func document(of subject: NodeComposer.Subject) throws -> NodeDocument? {
+    var (composer, objects) = (NodeComposer(subject, checksConsent: false), objects)
+    objects[.neighbours] = objects[.nodeNetworks]
+    return try composer.compose(objects, changed: .all).map {
+      try NodeDocument(JSON(parsing: $0.bytes))
+    }
   }
 
   /// Why services are not exported.

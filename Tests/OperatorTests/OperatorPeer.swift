@@ -42,7 +42,8 @@ struct OperatorPeer {
 
   init(
     _ cluster: String, gateways: Int = 0, codec: GatewayCodec = .none,
-    allocators: [String: AddressAllocator] = [:], usesGatewayPath: Bool = false
+    allocators: [String: AddressAllocator] = [:], usesGatewayPath: Bool = false,
+    fillsNodeCopies: Bool = false
   ) {
     self.allocators = allocators
     controller = Controller(.init(cluster: cluster, zones: ["slice.local"]), allocators: allocators)
@@ -52,7 +53,8 @@ struct OperatorPeer {
         replicas: gateways, workloads: .init(namespace: Self.namespace),
         tunnels: .init(cluster: cluster, clusterSet: Digest(words: (1, 2, 3, 4))),
         listen: IPEndpoint(IPAddress(v4: 0), port: 7900)), consent: .all, node: Self.node(0))
-    configuration.usesGatewayPath = usesGatewayPath
+    configuration.dataPath = usesGatewayPath ? .gateways : .nodes
+    configuration.fillsNodeCopies = fillsNodeCopies
     core = Operator(configuration, codec: codec)
   }
 

@@ -21,7 +21,10 @@ import Testing
   }
 
   @Test func theInstallerReadsThemFromNodeNetworks() throws {
-    let slice: JSON = ["cidr": "10.11.0.0/16", "ipv6Cidr": "fd11::/64"]
+    let slice: JSON = [
+      "name": "blue", "overlay": "service", "cidr": "10.11.0.0/16", "ipv6Cidr": "fd11::/64",
+      "block": "10.11.0.0/20", "nodeAddress": "10.11.0.40", "network": 7,
+    ]
     let networks = ["one", "two"].map {
       KubernetesObject(.nodeNetworks, ObjectKey(name: $0), ["spec": ["slices": [slice]]])
     }

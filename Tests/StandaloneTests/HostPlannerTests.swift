@@ -60,6 +60,36 @@ import Testing
     HostPlanner(cluster: "a", inherited: InheritedRules(saved: InheritedRules.saved(plan.rules)))
   }
 
+  @Test mutating func aMemberOfTwoServicesFollowsTheMembersOfOtherClusters() throws {
+    let log = ServiceName(namespace: "shop", name: "log")
+    var (first, second) = (try endpoint(20), try endpoint(21))
+    (first.hostname, second.hostname, second.service, second.target) = (
+      "one", "one", log, first.target
+    )
+    let block = try #require(ClustersetView(registers).slices["blue"]?.member("b")?.block)
+    var planner = HostPlanner(cluster: "a")
+    for offset: UInt128 in [40, 41] {
+      let remote = ServiceEndpoint(
+        address: try #require(block.address(at: offset)), hostname: "two")
+      let export = ServiceExport(cluster: "b", service: log, ports: [ServicePort(port: 5432)])
+      set("slice/blue/export/b/shop/log", export.value, in: .slice("blue"))
+      set(
+        "slice/blue/export/b/shop/log/0", ExportShard(endpoints: [remote]).value, in: .slice("blue")
+      )
+      let view = ClustersetView(registers)
+      let observation = Observation(
+        view: view, change: ViewChange(services: ["blue": [log]]),
+        gateway: GatewayReconciler.desired(view, cluster: "a").state)
+      _ = planner.observe(
+        observation, services: LocalServices(), network: .init(routers: []), gateways: [],
+        tunnels: [:])
+      let rules = planner.plan(ClusterPlan(observation, endpoints: [db: [first], log: [second]]))
+        .rules
+      #expect(
+        rules.flatMap(\.members).flatMap(\.peers) == [second.address, remote.address].sorted())
+    }
+  }
+
   @Test mutating func anOldVolumeKeepsTheAccessFilter() {
     let old = self
     var planner = HostPlanner(cluster: "a")

@@ -75,6 +75,9 @@ def written(item: JSON, random: dict[str, str]) -> JSON:
     # The peer sorts these by ClusterIP.
     for rule in fields.get("spec", {}).get("egress", []):
         rule.get("to", []).sort(key=lambda to: random.get(to.get("ipBlock", {}).get("cidr", "").split("/")[0], ""))
+    for part in fields.get("spec", {}).get("slices", []):
+        if "revision" in part:
+            part["revision"] = "<digest>"
     # The number of writes that led to this state depends on timing.
     for condition in fields.get("status", {}).get("conditions", []):
         if condition.get("observedGeneration") == metadata["generation"]:
@@ -94,6 +97,8 @@ class Peer(KubernetesCluster):
         options: JSON = super().configuration()
         options["kubernetes"]["gateway"]["replicas"] = 2
         options["kubernetes"]["dns"]["adapter"] = "coredns"
+        # The recordings have the copies, which a feed of an earlier release needs.
+        options["kubernetes"]["nodeCopies"] = "always"
         return options
 
 

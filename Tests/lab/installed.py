@@ -113,6 +113,8 @@ def stream(context, host, port=80, per_second=10, pod="ds/client"):
 class Load(Streams):
     """Requests by name in both directions while the block runs, 1,000 at least. `failures` then lists those that failed."""
 
-    def __init__(self, pair, title):
+    def __init__(self, pair, title, *hosts):
+        """`hosts` are further names that the first cluster calls."""
         streams = [stream(context, name(1 - index), per_second=25) for index, context in enumerate(pair)]
+        streams += [stream(pair[0], host, per_second=25) for host in hosts]
         super().__init__(title, streams, at_least=500)

@@ -83,7 +83,8 @@ class Site:
     def clear(self) -> None:
         for collection in (
                 f"api/v1/namespaces/{HOME}/secrets", f"apis/coordination.k8s.io/v1/namespaces/{HOME}/leases",
-                *(f"{OURS}/{plural}" for plural in ("slices", "clusterpeers", "slicegateways", "nodenetworks"))):
+                *(f"{OURS}/{plural}" for plural in (
+                    "slices", "clusterpeers", "slicegateways", "nodenetworks", "nodetables"))):
             self.kube.call("DELETE", collection)
 
 

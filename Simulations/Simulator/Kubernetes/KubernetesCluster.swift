@@ -98,6 +98,9 @@ final class KubernetesCluster: TrafficCluster {
 
   /// Starts or stops the Pod of a gateway's Deployment.
   private func runGateway(_ replica: Int, of id: ObjectID) {
+    defer {
+      for node in nodes { node.gatewayLoss = gateways.isEmpty ? node.gatewayLoss ?? site.now : nil }
+    }
     guard let deployment = server[id], site.now >= gatewaysReturn else {
       gateways.removeValue(forKey: replica)?.stop()
       return server.patch(id, ["status": ["availableReplicas": 0]])

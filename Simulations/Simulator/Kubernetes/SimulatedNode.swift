@@ -1,24 +1,34 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
+internal import Nodes
 internal import Operator
 
 /// A node of a Kubernetes cluster: Starling's agent with its feed, and kube-proxy.
+///
+/// The feed runs the `NodeComposer`, and the agent the `DocumentReader`.
 final class SimulatedNode {
   /// The slice's packet rules in the kernel; `nil` if the node does not have the slice.
   private(set) var rules: LoadedRules?
   /// kube-proxy's rules.
   private(set) var services: [ProxiedService] = []
-  /// The agent applies nothing before this time.
-  var stalledUntil = Instant.zero
-  /// True while the agent has not acknowledged the generation of its NodeNetwork.
-  private(set) var isLagging = false
+  /// The times in which the agent does nothing.
+  private var stall = Instant.zero..<Instant.zero
+  /// The time since which no gateway has answered.
+  var gatewayLoss: Instant?
 
   private let network: ObjectID
   private let server: SimulatedAPIServer
   private let site: Site
   /// The longest time that the agent takes to apply a NodeNetwork.
   private let agentDelay: Duration
-  private var applied: Int64 = 0
+  private var objects = ClusterObjects()
+  private var changed = Changes<ObjectID>.all
+  private var composer: NodeComposer
+  private var reader = DocumentReader()
+  /// The feed's last document, and the one in force.
+  private var written: NodeComposer.Composition?
+  private var applied: NodeComposer.Composition?
   private lazy var agent = Worker(site) { [unowned self] in applyNetwork(then: $0) }
   private lazy var feed = Worker(site) { [unowned self] in acknowledge(then: $0) }
   private lazy var proxy = Worker(site) { [unowned self] in syncProxy(then: $0) }
@@ -28,25 +38,74 @@ final class SimulatedNode {
     self.agentDelay = agentDelay
     self.server = server
     self.site = site
+    composer = NodeComposer(.node(name))
+    for type in Self.watched { objects[type] = ObjectStore() }
+  }
+
+  private static let watched: Set<ResourceType> = [
+    .nodeNetworks, .nodeTables, .services, .namespaces,
+  ]
+
+  /// True while the agent has not applied the feed's last document.
+  var isLagging: Bool { written?.bytes != applied?.bytes || !composer.awaited.isEmpty }
+
+  /// The diversion of a ClusterIP, unless its lease has run out.
+  func diversion(of address: IPAddress) -> LoadedRules.Diversion? {
+    let isOrphaned =
+      stall.contains(site.now) && site.now >= stall.lowerBound + DiversionLease.length
+    return isOrphaned ? nil : rules?.diversions[address]
+  }
+
+  /// True if the agent has noticed that no gateway answers.
+  var isStranded: Bool {
+    guard let gatewayLoss else { return false }
+    let time = gatewayLoss + Self.strandingTime
+    return site.now >= (stall.contains(time) ? stall.upperBound : time)
+  }
+
+  static let strandingTime: Duration = .milliseconds(
+    (GatewayProbes.strandingLimit + 1) * GatewayProbes.intervalMilliseconds)
+
+  func stallAgent(for length: Duration) {
+    stall = (stall.contains(site.now) ? stall.lowerBound : site.now)..<site.now + length
   }
 
   func service(_ name: String) -> ProxiedService? { services.first { $0.name == name } }
 
   func objectChanged(_ id: ObjectID) {
-    if id == network, let object = server[id] {
-      isLagging = NodeAcknowledgement(object).generation != object.generation
-      if object.generation != applied { agent.request() }
+    if Self.watched.contains(id.type), id.type != .nodeNetworks || id == network {
+      if let object = server[id] { objects.put(object, id.type) } else { objects.remove(id) }
+      changed.formUnion(.only([id]))
+      compose()
     }
     if id.type == .endpointSlices || id.type == .services { proxy.request() }
   }
 
+  private func compose() {
+    do {
+      written = try composer.compose(objects, changed: changed.drain()) ?? written
+    } catch {
+      preconditionFailure("the feed of \(network.key) refuses what the peer wrote: \(error)")
+    }
+    if !isCurrent { agent.request() }
+  }
+
+  private var isCurrent: Bool {
+    written?.bytes == applied?.bytes && written?.generation == applied?.generation
+  }
+
   private func applyNetwork(then done: @escaping () -> Void) {
-    guard let object = server[network], object.generation != applied else { return done() }
-    let stall = max(.zero, stalledUntil - site.now)
-    site.after(stall + site.delay(upTo: agentDelay)) { [self] in
-      rules = object.spec["slices"]?.array?.first.map(LoadedRules.init)
-      applied = object.generation
-      site.log("\(network.key) applies generation \(applied): \(rules?.description ?? "no slice")")
+    guard let document = written, !isCurrent else { return done() }
+    site.after(max(.zero, stall.upperBound - site.now) + site.delay(upTo: agentDelay)) { [self] in
+      do {
+        rules = try reader.read(document.bytes).slices.first.map(LoadedRules.init)
+      } catch {
+        preconditionFailure("the agent of \(network.key) refuses its document: \(error)")
+      }
+      applied = document
+      site.log(
+        "\(network.key) applies generation \(document.generation ?? 0): \(rules?.description ?? "no slice")"
+      )
       feed.request()
       done()
     }
@@ -55,7 +114,7 @@ final class SimulatedNode {
   /// Like `NodeAcknowledger`: it polls the agent every 100 ms, and pauses for 400 ms after a write.
   private func acknowledge(then done: @escaping () -> Void) {
     site.after(site.delay(upTo: .milliseconds(100))) { [self] in
-      server.patch(network, ["status": NodeAcknowledgement(generation: applied).patch])
+      server.patch(network, ["status": NodeAcknowledgement(generation: applied?.generation).patch])
       site.after(.milliseconds(400), done)
     }
   }

@@ -16,8 +16,8 @@ final class Clients {
   /// The first and the latest time of the nodes' last stretch of lag.
   private var lag = (start: Instant.zero, end: Instant.zero)
 
-  /// An import stops waiting for access filters after `FilterRollout.timeout`, 3 s, of which the peer's view of the lag
-  /// takes a part. After this much lag, a refusal by the client's own node is the documented result.
+  /// A new address waits for access filters for `AgentPath.filterDelay`, 3 s, of which the peer's writes
+  /// take a part. After this much lag, a refusal by the client's own node is the documented result.
   private static let filterPatience: Duration = .milliseconds(2_500)
 
   init(of cluster: any TrafficCluster) { self.cluster = cluster }

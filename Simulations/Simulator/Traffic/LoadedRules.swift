@@ -1,4 +1,5 @@
 internal import Base
+internal import NodeObjects
 internal import Slices
 
 /// The packet rules of a slice in the kernel of a node or a host.
@@ -53,15 +54,15 @@ struct LoadedRules: CustomStringConvertible {
   /// What a node does with new connections to a ClusterIP before kube-proxy sees them.
   struct Diversion {
     /// The share of the slice's clients that goes to `targets`.
-    var permille: Int64
+    var permille: Int
     var targets: [IPAddress]
     /// The endpoints for all other clients; empty if kube-proxy chooses.
     var local: [IPAddress]
 
-    init(_ json: JSON) {
-      func hosts(_ field: String) -> [IPAddress] { (json[field]?.array ?? []).compactMap(\.host) }
-      permille = json["permille"]?.integer ?? 0
-      (targets, local) = (permille > 0 ? hosts("targets") : [], hosts("local"))
+    init(_ diversion: NodeDiversion) {
+      permille = diversion.permille
+      targets = permille > 0 ? diversion.targets.map(\.address) : []
+      local = diversion.local.map(\.address)
     }
   }
 
@@ -75,18 +76,14 @@ struct LoadedRules: CustomStringConvertible {
   /// Keyed by ClusterIP.
   var diversions: [IPAddress: Diversion] = [:]
 
-  /// Reads a slice of a NodeNetwork.
-  init(_ json: JSON) {
-    nodeAddress = json["nodeAddress"]?.address
-    sources = json["sources"]?.addresses ?? []
-    for endpoint in json["endpoints"]?.array ?? [] {
-      if let address = endpoint["address"]?.address {
-        targets[address] = endpoint["target"]?.address
-      }
-    }
-    filter = json["access"].map(Filter.init)
-    for diversion in json["diversions"]?.array ?? [] {
-      if let address = diversion["clusterIP"]?.host { diversions[address] = Diversion(diversion) }
+  /// Reads a slice of a node's document.
+  init(_ part: SlicePart) {
+    nodeAddress = part.nodeAddress
+    sources = part.sources
+    for endpoint in part.endpoints { targets[endpoint.address] = endpoint.target }
+    filter = part.access.map { Filter($0.json) }
+    for diversion in part.diversions {
+      diversions[diversion.clusterIP.address] = Diversion(diversion)
     }
   }
 
@@ -110,7 +107,5 @@ struct LoadedRules: CustomStringConvertible {
 
 extension JSON {
   var address: IPAddress? { string.flatMap { IPAddress($0) } }
-  /// The address of `ADDRESS:PORT`.
-  fileprivate var host: IPAddress? { string.flatMap { IPEndpoint($0) }?.address }
   fileprivate var addresses: [IPAddress] { (array ?? []).compactMap(\.address) }
 }

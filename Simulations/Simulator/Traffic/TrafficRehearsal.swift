@@ -219,7 +219,7 @@ public final class TrafficRehearsal {
       }
     case .stallAgent(let index, let length):
       guard let node = kubernetes(index)?.nodes.first else { return }
-      node.stalledUntil = simulation.now + length
+      node.stallAgent(for: length)
       fail(.agent, of: index, for: length)
     }
   }

@@ -2,8 +2,6 @@
 ///
 /// Each has a seed in `Simulations/failed-seeds.txt` that has to show it, so a fix has to remove its case.
 public enum OpenFault: String, CaseIterable, Sendable {
-  /// A node goes on diverting after its agent, or the cluster's last gateway, has stopped.
-  case orphanedDiversion = "orphaned-diversion"
   /// A node's own list of local Pods has one that kube-proxy has dropped.
   case staleLocalList = "stale-local-list"
   /// With `span=true`, kube-proxy uses borrowed endpoints before the node has its rules for them, or after it dropped those.

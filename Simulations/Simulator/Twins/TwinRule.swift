@@ -106,10 +106,11 @@ final class TwinRule {
     guard let service = cluster.nodes[node].service(name) else { return [] }
     var (diverted, proxied) = ([IPAddress](), service.backends)
     if client != .loadBalancer, let rules = cluster.nodes[node].rules,
-      let diversion = service.clusterIP.flatMap({ rules.diversions[$0] })
+      let diversion = service.clusterIP.flatMap(cluster.nodes[node].diversion(of:))
     {
       let isMember =
-        client == .member && rules.sources.contains(cluster.site.clientAddress(node: node))
+        client == .member && !cluster.nodes[node].isStranded
+        && rules.sources.contains(cluster.site.clientAddress(node: node))
       diverted = isMember ? diversion.targets : diversion.local
       if !diverted.isEmpty, !isMember || diversion.permille == 1_000 { proxied = [] }
     }

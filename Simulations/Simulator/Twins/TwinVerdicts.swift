@@ -60,7 +60,7 @@ struct TwinVerdicts {
     }
     for (index, node) in cluster.nodes.enumerated() {
       let service = node.service(twins.service.rawValue)
-      let list = service?.clusterIP.flatMap { node.rules?.diversions[$0]?.local } ?? []
+      let list = service?.clusterIP.flatMap { node.diversion(of: $0)?.local } ?? []
       if !list.isEmpty || service?.backends.contains(where: \.isSliceAddress) != true {
         lastInStep[index] = now
       }
@@ -143,9 +143,8 @@ struct TwinVerdicts {
       return .open(.staleAfterSilence)
     }
     if isOutOfStep(route) { return .open(.spanOutOfStep) }
-    if route.isDiverted, outage(route.node == 0 ? [.agent, .gateways] : [.gateways]) != nil {
-      return .open(.orphanedDiversion)
-    }
+    // `docs/nodes.md`: diversions outlive their agent by the time of their lease.
+    if route.isDiverted, route.node == 0, outage([.agent]) != nil { return .allowed }
     return outage([.peers, .apiServer]) == nil ? .violation : .open(.noFailoverOnNodes)
   }
 

@@ -77,7 +77,8 @@ package struct SupportArchive {
     let peer = try? await KubernetesPeer.pod(client.transport, .kubernetes(context: context))
     let home = peer?.namespace ?? KubernetesPeer.namespace
     let types: [ResourceType] = [
-      .slices, .clusterPeers, .sliceGateways, .nodeNetworks, .serviceExports, .serviceImports,
+      .slices, .clusterPeers, .sliceGateways, .nodeNetworks, .nodeTables, .serviceExports,
+      .serviceImports,
     ]
     for (type, namespace) in types.map({ ($0, "") }) + [(.events, home), (.services, home)] {
       await add("kubernetes/\(type.plural).json") {

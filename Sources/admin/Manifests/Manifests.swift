@@ -8,6 +8,7 @@ public enum Manifests {
     "network.yaml": PackageResources.network_yaml,
     "crds/clusterpeers.yaml": PackageResources.clusterpeers_yaml,
     "crds/nodenetworks.yaml": PackageResources.nodenetworks_yaml,
+    "crds/nodetables.yaml": PackageResources.nodetables_yaml,
     "crds/signedchangesets.yaml": PackageResources.signedchangesets_yaml,
     "crds/slicegateways.yaml": PackageResources.slicegateways_yaml,
     "crds/slices.yaml": PackageResources.slices_yaml,

@@ -47,19 +47,31 @@ public struct NFTable: Hashable, Sendable {
 
   /// One transaction that replaces the table of this name, or deletes it if `chains` is empty.
   public var replacement: [UInt8] {
-    var steps: [(NFMessage, (inout NetlinkMessage) -> Void)] = [
-      (.newTable, { _ in }), (.deleteTable, { _ in }),
-    ]
+    var steps: [Step] = [(.newTable, { _ in }), (.deleteTable, { _ in })]
     if !chains.isEmpty { steps.append((.newTable, { _ in })) }
     for case .count(let counter) in chains.flatMap(\.rules).joined() {
       steps.append((.newObject, { Self.describe(counter: counter, in: &$0) }))
     }
     for chain in chains { steps.append((.newChain, { Self.describe(chain, in: &$0) })) }
-    for chain in chains {
-      for rule in chain.rules {
-        steps.append((.newRule, { Self.describe(rule, of: chain, in: &$0) }))
-      }
-    }
+    return transaction(steps + chains.flatMap(Self.rules(of:)))
+  }
+
+  /// Returns one transaction that replaces the rules of some chains, which the table has.
+  public func refill(_ chains: [Chain]) -> [UInt8] {
+    transaction(
+      chains.flatMap { chain -> [Step] in
+        // Without a handle, it deletes all rules of the chain (`nf_tables_delrule`).
+        [(.deleteRule, { $0.attribute(2, text: chain.name) })] + Self.rules(of: chain)
+      })
+  }
+
+  private typealias Step = (NFMessage, (inout NetlinkMessage) -> Void)
+
+  private static func rules(of chain: Chain) -> [Step] {
+    chain.rules.map { rule in (.newRule, { describe(rule, of: chain, in: &$0) }) }
+  }
+
+  private func transaction(_ steps: [Step]) -> [UInt8] {
     var bytes = NFMessage.batchBegin
     for (index, (kind, describe)) in steps.enumerated() {
       // The kernel reports every error, so one acknowledgement at the end is enough.
@@ -102,6 +114,19 @@ public struct NFTable: Hashable, Sendable {
   /// Returns what the kernel has of the table: equal until it is changed, and empty if it is missing.
   public func contents(_ replies: [NetlinkReply]) -> [[UInt16: [UInt8]]] {
     NFMessage.items(replies).map(\.attributes).filter { $0[1].map(NetlinkReply.text) == name }
+  }
+
+  /// The request that has one reply for each rule of the table.
+  public var ruleListing: [UInt8] { dump(.getRule) }
+
+  /// The request whose replies `generation` reads.
+  public static var generationRequest: [UInt8] {
+    NFMessage.getGeneration.message(flags: NetlinkNumbers.acknowledge, family: 0).bytes
+  }
+
+  /// Returns the number that each transaction of the network namespace raises by one (`NFTA_GEN_ID`).
+  public static func generation(_ replies: [NetlinkReply]) -> Int64? {
+    NFMessage.items(replies).first?.attributes[1].map(NFMessage.number)
   }
 
   /// The request whose replies `counters` reads.
@@ -162,6 +187,8 @@ enum NFMessage: UInt16 {
   case getChain = 4
   case newRule = 6
   case getRule = 7
+  case deleteRule = 8
+  case getGeneration = 16
   case newObject = 18
   case getObject = 19
 
@@ -175,7 +202,8 @@ enum NFMessage: UInt16 {
 
   /// Of a change. A rule has `NLM_F_APPEND`, or it would go to the chain's beginning.
   var flags: UInt16 {
-    self == .deleteTable ? 0 : NetlinkNumbers.create | (self == .newRule ? 0x800 : 0)
+    [.deleteTable, .deleteRule].contains(self)
+      ? 0 : NetlinkNumbers.create | (self == .newRule ? 0x800 : 0)
   }
 
   func message(flags: UInt16, family: UInt8 = 1) -> NetlinkMessage {

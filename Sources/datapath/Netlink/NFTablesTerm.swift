@@ -21,6 +21,8 @@ public enum NFTerm: Hashable, Sendable {
   case chance(below: UInt32, of: UInt32)
   /// `jhash ip saddr mod OF seed 1 < BELOW`, or `ip6`. Without a seed, each rule would get a random one.
   case senderHash(IPAddress.Family, below: UInt32, of: UInt32)
+  /// `meta time >= FIRST meta time < END`, in seconds since 1970 (Linux 5.4)
+  case during(Range<UInt64>)
   /// `meta skuid != 4294967295`: only packets from a socket of this network namespace have a user.
   case isLocal
   /// `ct state new`
@@ -38,6 +40,8 @@ public enum NFTerm: Hashable, Sendable {
   case masquerade
   /// `goto CHAIN`
   case goTo(String)
+  /// `jump CHAIN`
+  case jump(String)
   case accept
   case drop
 
@@ -71,6 +75,10 @@ public enum NFTerm: Hashable, Sendable {
       message.expression(
         "hash", [1: register, 2: register, 3: UInt32(family.bits / 8), 4: modulus, 5: 1])
       message.compare(below: limit)
+    case .during(let period):
+      // `NFT_CMP_GTE` and `NFT_CMP_LT`.
+      message.compareTime(5, period.lowerBound)
+      message.compareTime(2, period.upperBound)
     case .isLocal: message.match(.user, [255, 255, 255, 255], isEqual: false)
     case .isNew:
       message.expression("ct", [1: NetlinkMessage.register, 2: 0])
@@ -95,16 +103,9 @@ public enum NFTerm: Hashable, Sendable {
       message.expression(
         "nat", [1: 1, 2: UInt32(endpoint.address.family.netfilter), 3: first, 5: second])
     case .masquerade: message.expression("masq", [:])
-    case .goTo(let chain):
-      // `NFT_GOTO` into the register of the verdict.
-      message.expression("immediate", [1: 0]) { data in
-        data.list(2) { value in
-          value.list(2) {
-            $0.attribute(1, bigEndian: UInt32(bitPattern: -4))
-            $0.attribute(2, text: chain)
-          }
-        }
-      }
+    // `NFT_GOTO` and `NFT_JUMP`.
+    case .goTo(let chain): message.verdict(-4, chain: chain)
+    case .jump(let chain): message.verdict(-3, chain: chain)
     case .accept, .drop:
       // `NF_ACCEPT` or `NF_DROP` into the register of the verdict.
       message.expression("immediate", [1: 0]) { data in
@@ -139,6 +140,7 @@ private enum MetaKey: UInt32 {
   case user = 10
   case family = 15
   case transport = 16
+  case time = 30
 }
 
 extension NetlinkMessage {
@@ -177,6 +179,27 @@ extension NetlinkMessage {
   fileprivate mutating func compare(below limit: UInt32) {
     expression("byteorder", [1: Self.register, 2: Self.register, 3: 1, 4: 4, 5: 4])
     expression("cmp", [1: Self.register, 2: 2]) { $0.value(3, NFTerm.bytes(limit)) }
+  }
+
+  /// `NFT_META_TIME_NS` is a number of 8 bytes in the host's order.
+  fileprivate mutating func compareTime(_ operation: UInt32, _ seconds: UInt64) {
+    expression("meta", [1: Self.register, 2: MetaKey.time.rawValue])
+    expression("byteorder", [1: Self.register, 2: Self.register, 3: 1, 4: 8, 5: 8])
+    expression("cmp", [1: Self.register, 2: operation]) {
+      $0.value(3, NFTerm.bytes(seconds &* 1_000_000_000))
+    }
+  }
+
+  /// Register 0 is that of the verdict.
+  fileprivate mutating func verdict(_ code: Int32, chain: String) {
+    expression("immediate", [1: 0]) { data in
+      data.list(2) { value in
+        value.list(2) {
+          $0.attribute(1, bigEndian: UInt32(bitPattern: code))
+          $0.attribute(2, text: chain)
+        }
+      }
+    }
   }
 
   fileprivate mutating func loadSender(_ family: IPAddress.Family) {

@@ -30,6 +30,13 @@ public enum NetlinkReply: Hashable, Sendable {
     public var isLocal: Bool
   }
 
+  /// True for a notification about a neighbour that the kernel resolves by itself: `RTM_NEWNEIGH` without
+  /// `NUD_PERMANENT` in `struct ndmsg`, or `RTM_GETNEIGH`.
+  public var isTransient: Bool {
+    guard case .other(let type, let body) = self else { return false }
+    return type == 30 || (type == 28 && (Self.number(body, 8, 2) ?? 0) & 0x80 == 0)
+  }
+
   /// The messages of one datagram; a truncated or malformed one ends the list.
   public static func all(in bytes: [UInt8]) -> [NetlinkReply] {
     var out: [NetlinkReply] = []

@@ -1,4 +1,5 @@
 internal import Glibc
+internal import Netlink
 public import POSIX
 
 /// Notices that links, routes, routing rules or forwarding settings of the network namespace have changed.
@@ -8,10 +9,17 @@ public struct NetworkWatch: ~Copyable {
   /// `RTNLGRP_...` of `linux/rtnetlink.h`: links; for each family routes, rules and settings.
   private static let groups: [UInt32] = [1, 7, 8, 24, 11, 19, 25]
 
-  public init() throws(SystemError) {
+  /// The groups of the addresses of each family, and that of neighbours.
+  private static let details: [UInt32] = [5, 9, 3]
+
+  /// Begins to watch.
+  ///
+  /// - Parameter isDetailed: true if addresses and neighbours count too.
+  public init(isDetailed: Bool = false) throws(SystemError) {
     let file = try NetlinkSocket.open(.route)
     // `struct sockaddr_nl`: the family, a port that the kernel chooses, and a bit for each group.
-    let mask = Self.groups.reduce(into: UInt32(0)) { $0 |= UInt32(1) << ($1 - 1) }
+    let groups = Self.groups + (isDetailed ? Self.details : [])
+    let mask = groups.reduce(into: UInt32(0)) { $0 |= UInt32(1) << ($1 - 1) }
     let address: [UInt32] = [UInt32(AF_NETLINK), 0, mask]
     let number = file.number
     let result = address.withUnsafeBytes { bytes in
@@ -33,5 +41,20 @@ public struct NetworkWatch: ~Copyable {
       if recv(file.number, &byte, 1, Int32(MSG_DONTWAIT)) < 0, errno != ENOBUFS { return count > 0 }
     }
     return true
+  }
+
+  /// Returns the number of changes since the last call; `nil` if there were too many to tell. It does not wait.
+  public func countChanges() -> Int? {
+    var (buffer, count) = ([UInt8](repeating: 0, count: 8_192), 0)
+    for _ in 0..<1_024 {
+      let size = recv(file.number, &buffer, buffer.count, Int32(MSG_DONTWAIT))
+      if size < 0, errno == EAGAIN { return count }
+      guard size > 0 else { break }
+      // A message that was cut off is a change too.
+      let replies = NetlinkReply.all(in: Array(buffer[..<size]))
+      count += replies.isEmpty ? 1 : replies.count { !$0.isTransient }
+    }
+    _ = drain()
+    return nil
   }
 }

@@ -107,6 +107,18 @@ public struct HostPlanner: Sendable {
   /// The arguments of the last `observe`.
   private var services = LocalServices()
   private var network = Network()
+  /// The services that the last plan refused, wholly or in part; `nil` before the first plan.
+  private var refused: Set<ServiceName>?
+  /// The last plan, if no endpoint of another cluster has a part in it.
+  private var last: (inputs: Inputs, plan: Plan)?
+
+  private struct Inputs: Equatable, Sendable {
+    var services: LocalServices
+    var network: Network
+    var endpoints: [ServiceName: [ExportedEndpoint]]
+    var withdrawn: Set<IPAddress>
+    var gateway: GatewayState
+  }
 
   /// Creates the planner of a host.
   ///
@@ -127,10 +139,12 @@ public struct HostPlanner: Sendable {
     _ observation: Observation, services: LocalServices, network: Network,
     gateways: [LocalGateway], tunnels: [String: Set<String>]
   ) -> LocalCluster {
+    let compared = changedServices(services, observation)
     (self.services, self.network) = (services, network)
     var gateway = observation.gateway
     var local = LocalCluster(services: services)
     local.withheld = Set(gateway.leaveReachable(network.routers).keys)
+    local.compared = compared
     local.clients = clients
     local.gateways = gateways
     if !gateways.isEmpty { local.replicas = Set(gateways.map(\.replica)) }
@@ -141,6 +155,38 @@ public struct HostPlanner: Sendable {
 
   /// Returns the host's part of `Controller.Effect.configure`.
   public mutating func plan(_ plan: ClusterPlan) -> Plan {
+    refused = Set(plan.refusals.keys)
+    let inputs = Inputs(
+      services: services, network: network, endpoints: plan.endpoints,
+      withdrawn: plan.withdrawnEndpoints, gateway: plan.observation.gateway)
+    let isSettled = plan.doubt.isEmpty
+    if let last, isSettled, !plan.observation.hasSliceChanges, last.inputs == inputs {
+      return last.plan
+    }
+    let new = wholePlan(plan)
+    // Filters and the peers of members follow other clusters' endpoints, which `Inputs` lacks.
+    let isLocal = new.rules.allSatisfy {
+      $0.access == nil && $0.members.allSatisfy(\.peers.isEmpty)
+    }
+    last = isSettled && isLocal ? (inputs, new) : nil
+    return new
+  }
+
+  /// Returns the services whose exports may differ from those of the last pass.
+  private func changedServices(_ new: LocalServices, _ observation: Observation) -> Changes<
+    ServiceName
+  > {
+    guard let refused, let change = observation.change, change.slices.isEmpty else { return .all }
+    var out = refused.union(change.services.values.joined())
+    guard new.services != services.services else { return .only(out) }
+    var old = Dictionary(services.services.map { ($0.service, $0) }) { $1 }
+    for service in new.services where old.removeValue(forKey: service.service) != service {
+      out.insert(service.service)
+    }
+    return .only(out.union(old.keys))
+  }
+
+  private mutating func wholePlan(_ plan: ClusterPlan) -> Plan {
     var gateway = plan.observation.gateway
     let refusals = gateway.leaveReachable(network.routers)
     let endpoints = endpoints(of: plan)

@@ -17,38 +17,52 @@ actor NodeAcknowledger {
   /// Oldest first. While Pods come and go, the agent is always a little behind.
   private var pending: [(generation: Int64, digest: String)] = []
 
+  private var readsTables = false
+  /// The wait between two looks at the agent while no generation is pending.
+  private var rest: Task<Void, Never>?
+
   private static let interval: Duration = .milliseconds(100)
-  /// Intervals between two looks at the agent while no generation is pending.
-  private static let idleIntervals = 20
-  /// After a write: all feeds of the cluster receive it.
+  private static let idleInterval: Duration = .seconds(2)
+  /// After a write: the peers and the gateways receive it.
   private static let pause: Duration = .milliseconds(400)
 
-  init(node: String, document: String, transport: APITransport) {
-    self.node = ObjectID(.nodeNetworks, ObjectKey(name: node))
+  init(node: ObjectID, document: String, transport: APITransport) {
+    self.node = node
     self.document = document
     self.transport = transport
   }
 
-  /// - Parameter bytes: the document that follows from the objects.
-  func expect(_ bytes: [UInt8], from objects: ClusterObjects) {
+  /// Reads the NodeNetwork.
+  func observe(_ objects: ClusterObjects) {
     written = objects[node].map(NodeAcknowledgement.init)
-    guard let network = objects[node] else { return pending = [] }
-    slices = network.spec["slices"]?.array?.compactMap { $0["name"]?.string } ?? []
-    let known = written?.generation ?? 0
-    pending.append((network.generation, NodeStatus.digest(ofDocument: bytes)))
-    pending = pending.suffix(64).filter {
-      known < $0.generation && $0.generation <= network.generation
+    readsTables = NodeComposer.canReadTables(objects)
+    let (known, latest) = (written?.generation ?? 0, objects[node]?.generation ?? 0)
+    pending.removeAll { $0.generation <= known || latest < $0.generation }
+  }
+
+  /// Takes the document that follows from the objects of the last `observe`.
+  func expect(_ composition: NodeComposer.Composition, digest: String) {
+    slices = composition.slices
+    guard let generation = composition.generation, written?.generation ?? 0 < generation else {
+      return
     }
+    pending = pending.suffix(63) + [(generation, digest)]
+    rest?.cancel()
   }
 
   func run() async {
-    var round = 0
     while !Task.isCancelled {
-      round += 1
-      try? await Task.sleep(for: Self.interval)
-      guard !pending.isEmpty || round.isMultiple(of: Self.idleIntervals), let next = news() else {
-        continue
+      if pending.isEmpty {
+        let rest = Task { _ = try? await Task.sleep(for: Self.idleInterval) }
+        self.rest = rest
+        await withTaskCancellationHandler {
+          await rest.value
+        } onCancel: {
+          rest.cancel()
+        }
       }
+      if !pending.isEmpty { try? await Task.sleep(for: Self.interval) }
+      guard !Task.isCancelled, let next = news() else { continue }
       let isWritten = await write(next)
       try? await Task.sleep(for: isWritten ? Self.pause : NodeFeed.retry)
     }
@@ -66,9 +80,10 @@ actor NodeAcknowledger {
   private func news() -> NodeAcknowledgement? {
     guard let written, let status = NodeStatus.read(forDocument: document) else { return nil }
     let applied = pending.last { $0.digest == status.document }?.generation ?? written.generation
-    // Changes have to wait for an agent that fails on its first document too.
-    guard applied != nil || !status.problem.isEmpty else { return nil }
-    var now = NodeAcknowledgement(generation: applied ?? 0, unserved: status.unserved)
+    // Changes have to wait for an agent that fails on its first document too. A feed without tables has to ask for copies.
+    guard applied != nil || !status.problem.isEmpty || !readsTables else { return nil }
+    var now = NodeAcknowledgement(
+      generation: applied ?? 0, unserved: status.unserved, readsTables: readsTables)
     if !status.problem.isEmpty, let newest = pending.last, newest.digest != status.document {
       for slice in slices { now.unserved[slice] = status.problem }
     }

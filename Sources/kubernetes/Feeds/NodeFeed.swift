@@ -1,31 +1,26 @@
-public import Base
+internal import Base
 internal import Foundation
 internal import Kubernetes
 internal import KubernetesIO
 public import Logging
-internal import Nodes
+internal import NodeObjects
+public import Nodes
 internal import Operator
 internal import POSIX
 public import ServiceLifecycle
+internal import Synchronization
 internal import TunnelIO
 
-/// Writes the document of a node agent (or of a gateway's agent): follows the NodeNetworks of the
-/// cluster and keeps the agent's document.
+/// Writes the document of a node agent (or of a gateway's agent): follows the objects that `NodeComposer` needs, and keeps
+/// the agent's document.
 ///
 /// After any error the document stays, so the agent keeps its configuration.
 /// A deleted object changes nothing either; a node that has no part in a slice has one that says
 /// so.
 public struct NodeFeed: Service, Sendable {
-  /// The node or gateway that the document describes.
-  public enum Subject: Hashable, Sendable {
-    case node(String)
-    /// The gateway with this address of its own.
-    case gateway(IPAddress)
-  }
+  public typealias Subject = NodeComposer.Subject
 
-  private let subject: Subject
-  /// The name of the NodeNetwork that takes the agent's reports, if it exists.
-  private let network: String?
+  private let composer: NodeComposer
   private let path: String
   private let services: String?
   private let access: ClusterAccess
@@ -49,8 +44,7 @@ public struct NodeFeed: Service, Sendable {
     kubeconfig: String,
     logger: Logger
   ) throws {
-    self.subject = subject
-    network = if case .node(let node) = subject { node } else { name }
+    composer = NodeComposer(subject, name: name)
     self.path = path
     services = plan.map { GatewayServicesFile.path(forPlan: $0) }
     self.logger = logger
@@ -58,17 +52,9 @@ public struct NodeFeed: Service, Sendable {
       kubeconfig: kubeconfig, context: "", environment: ProcessInfo.processInfo.environment)
   }
 
-  static var watched: WatchConfiguration {
-    var configuration = WatchConfiguration(.nodeNetworks)
-    configuration.isOptional = true
-    configuration.keeps = [["metadata", "generation"], ["spec"], ["status"]]
-    configuration.limits = ObjectStore.Limits(objects: NodeComposer.nodeLimit, bytes: 256 << 20)
-    return configuration
-  }
-
   /// The objects that say where the cluster's Pods, Services and API servers are. This is not taken from the peer.
   private var clusterRanges: [WatchConfiguration] {
-    guard case .node(let name) = subject else { return [] }
+    guard case .node(let name) = composer.subject else { return [] }
     var node = WatchConfiguration(.nodes)
     node.fieldSelector = "metadata.name=\(name)"
     node.keeps = [["spec", "podCIDRs"]]
@@ -84,53 +70,58 @@ public struct NodeFeed: Service, Sendable {
     }
   }
 
+  /// What one round leaves for the next.
+  private struct Progress {
+    var composer: NodeComposer
+    /// The document in the file, and its digest.
+    var written: (bytes: [UInt8], digest: String)?
+    /// The services in the file beside the gateway's plan, and the `Neighbourhood.version` that they follow.
+    var told: (bytes: [UInt8], version: Int)?
+    var awaited: [String] = []
+    var complaint = ""
+  }
+
   public func run() async throws {
     let transport = APITransport(access)
-    let (changes, changed) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-    let watch = ClusterWatch(transport, logger: logger) { _, _ in changed.yield() }
-    await watch.start([Self.watched] + clusterRanges)
+    let (wakeUps, wake) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+    let changes = Mutex(Changes<ObjectID>.all)
+    let nodes = Atomic(0)
+    let watch = ClusterWatch(transport, logger: logger) { type, keys in
+      // Without keys, a watch has listed for the first time.
+      let ids = keys.isEmpty ? Changes.all : .only(Set(keys.map { ObjectID(type, $0) }))
+      changes.withLock { $0.formUnion(ids) }
+      wake.yield()
+    }
+    await watch.start(composer.watched + clusterRanges)
     let reports = Task { [transport] in
-      guard let network else { return }
+      guard let network = composer.ownObject else { return }
       let reporter = NodeReporter(
-        node: network, document: path, transport: transport, watch: watch, logger: logger)
+        node: network.key.name, document: path, transport: transport, watch: watch, logger: logger
+      ) { nodes.load(ordering: .relaxed) }
       await reporter.run()
     }
-    let acknowledger = network.map {
+    let acknowledger = composer.ownObject.map {
       NodeAcknowledger(node: $0, document: path, transport: transport)
     }
     let acknowledgements = Task { await acknowledger?.run() }
-    var written = (try? Files.read(path, limit: Self.limit))?.bytes
-    var told: [UInt8]?
-    var complaint = ""
-    var knowsServices = false
-    for await _ in changes.cancelOnGracefulShutdown() {
+    var progress = Progress(composer: composer)
+    progress.written = (try? Files.read(path, limit: Self.limit).bytes).map {
+      ($0, NodeStatus.digest(ofDocument: $0))
+    }
+    for await _ in wakeUps.cancelOnGracefulShutdown() {
       try? await Task.sleep(for: Self.interval)
-      guard let objects = await watch.objects else { continue }
-      if !knowsServices, hasDiversions(objects) {
-        knowsServices = true
-        await watch.start(DiversionConsent.watched)
-        continue
-      }
-      do {
-        guard let document = try Self.document(subject, objects) else { continue }
-        try tell(objects, &told)
-        await acknowledger?.expect(document, from: objects)
-        guard document != written else { continue }
-        try Self.write(document, to: path)
-        written = document
-        complaint = ""
-        logger.info("document written", metadata: ["path": "\(path)"])
-      } catch {
-        // The agent goes on with its last document.
-        if complaint != error.text {
-          logger.error("cannot update the document", metadata: ["error": "\(error.text)"])
-        }
-        complaint = error.text
+      let snapshot = await watch.objects { changes.withLock { $0.drain() } }
+      guard let (objects, changed) = snapshot else { continue }
+      await acknowledger?.observe(objects)
+      if await !update(&progress, objects, changed: changed, acknowledger) {
         Task {
           try? await Task.sleep(for: Self.retry)
-          changed.yield()
+          wake.yield()
         }
       }
+      nodes.store(progress.composer.nodeCount, ordering: .relaxed)
+      if progress.composer.usesTables { await watch.remove([.neighbours]) }
+      await watch.start(progress.composer.furtherWatches)
     }
     reports.cancel()
     acknowledgements.cancel()
@@ -141,19 +132,44 @@ public struct NodeFeed: Service, Sendable {
     await transport.shutdown()
   }
 
-  private func hasDiversions(_ objects: ClusterObjects) -> Bool {
-    guard case .node(let name) = subject else { return false }
-    let network = objects[ObjectID(.nodeNetworks, ObjectKey(name: name))]
-    return network.map { DiversionConsent.isNeeded(for: $0.spec) } ?? false
+  /// Brings the files up to date, and returns false if that has to be tried again.
+  private func update(
+    _ progress: inout Progress, _ objects: ClusterObjects, changed: Changes<ObjectID>,
+    _ acknowledger: NodeAcknowledger?
+  ) async -> Bool {
+    do {
+      let document = try progress.composer.compose(
+        objects, changed: changed, ranges: ClusterNetworks.exact(objects))
+      if case let awaited = progress.composer.awaited,
+        exchange(&progress.awaited, with: awaited) != awaited, !awaited.isEmpty
+      {
+        logger.info("waiting for the NodeTables of slices", metadata: ["slices": "\(awaited)"])
+      }
+      guard let document else { return true }
+      try tell(&progress)
+      let kept = progress.written.flatMap { $0.bytes == document.bytes ? $0.digest : nil }
+      let digest = kept ?? NodeStatus.digest(ofDocument: document.bytes)
+      await acknowledger?.expect(document, digest: digest)
+      guard kept == nil else { return true }
+      try Self.write(document.bytes, to: path)
+      (progress.written, progress.complaint) = ((document.bytes, digest), "")
+      logger.info("document written", metadata: ["path": "\(path)"])
+      return true
+    } catch {
+      // The agent goes on with its last document.
+      if exchange(&progress.complaint, with: "\(error)") != "\(error)" {
+        logger.error("cannot update the document", metadata: ["error": "\(error)"])
+      }
+      return false
+    }
   }
 
-  private func tell(_ objects: ClusterObjects, _ told: inout [UInt8]?) throws(Problem) {
-    guard let services else { return }
-    let networks = Self.networks(objects.all(.nodeNetworks))
-    let text = JSON.object(["services": .array(NodeComposer.services(of: networks))]).bytes
-    guard text != told else { return }
-    try Self.write(text, to: services)
-    told = text
+  private func tell(_ progress: inout Progress) throws(Problem) {
+    let neighbourhood = progress.composer.neighbourhood
+    guard let services, progress.told?.version != neighbourhood.version else { return }
+    let text = JSON.object(["services": .array(neighbourhood.services)]).bytes
+    if text != progress.told?.bytes { try Self.write(text, to: services) }
+    progress.told = (text, neighbourhood.version)
   }
 
   public struct Problem: Error, Hashable, Sendable, CustomStringConvertible {
@@ -161,75 +177,11 @@ public struct NodeFeed: Service, Sendable {
     public var description: String { text }
   }
 
-  private static func write(_ document: [UInt8], to path: String) throws(Problem) {
+  static func write(_ document: [UInt8], to path: String) throws(Problem) {
     do throws(SystemError) {
       try Files.replace(path, with: document)
     } catch {
       throw Problem(text: "\(path): \(error.reason)")
     }
-  }
-
-  /// - Returns: `nil` if nothing changed.
-  private static func document(
-    _ subject: Subject, _ objects: ClusterObjects
-  ) throws(Problem) -> [UInt8]? {
-    guard objects.isServed(.nodeNetworks) else {
-      throw Problem(text: "the API server does not serve nodenetworks.starling.dev")
-    }
-    guard objects.isComplete(.nodeNetworks) else {
-      throw Problem(text: "there are more than \(NodeComposer.nodeLimit) nodes")
-    }
-    return try document(subject, objects.all(.nodeNetworks), in: objects)
-  }
-
-  private static func networks(_ objects: [KubernetesObject]) -> [String: JSON] {
-    Dictionary(objects.map { ($0.name, $0.spec) }, uniquingKeysWith: { first, _ in first })
-  }
-
-  /// - Parameter cluster: the cluster's own objects; `nil` if only the NodeNetworks are known.
-  private static func document(
-    _ subject: Subject, _ objects: [KubernetesObject], in cluster: ClusterObjects? = nil
-  ) throws(Problem) -> [UInt8]? {
-    let networks = networks(objects)
-    var json =
-      switch subject {
-      case .node(let name): NodeComposer.node(name, of: networks)
-      case .gateway(let address): NodeComposer.gateway(address, of: networks)
-      }
-    if let cluster {
-      let ranges = ClusterNetworks.exact(cluster).map { JSON.string("\($0)") }
-      if !ranges.isEmpty { json?["clusterRanges"] = .array(ranges) }
-      json = json.map { DiversionConsent.checked($0, against: cluster) }
-    }
-    guard let json else { return nil }
-    do {
-      // What an agent would refuse is not given to it.
-      _ = try NodeDocument(json)
-    } catch {
-      throw Problem(text: error.description)
-    }
-    return json.bytes
-  }
-
-  /// The same once, from a list as `kubectl get nodenetworks -o json` prints it.
-  ///
-  /// - Returns: `false` if the list has nothing for the subject.
-  public static func compose(
-    _ subject: Subject, from list: String, to path: String
-  ) throws(Problem) -> Bool {
-    let bytes: [UInt8]
-    do throws(SystemError) {
-      bytes = try Files.read(list, limit: limit).bytes
-    } catch {
-      throw Problem(text: "\(list): \(error.reason)")
-    }
-    guard let items = (try? JSON(parsing: bytes, limits: .page))?["items"]?.array else {
-      throw Problem(text: "\(list): not a list of NodeNetworks")
-    }
-    guard let document = try document(subject, items.compactMap { KubernetesObject($0) }) else {
-      return false
-    }
-    try write(document, to: path)
-    return true
   }
 }

@@ -1,5 +1,4 @@
 internal import Base
-internal import Foundation
 internal import Kubernetes
 internal import KubernetesIO
 internal import Logging
@@ -7,7 +6,7 @@ internal import Nodes
 internal import POSIX
 
 /// Says in the status of a node's NodeNetwork how the node's agent fares, when that is another than it
-/// says already: all feeds of the cluster see every change of these objects.
+/// says already.
 struct NodeReporter: Sendable {
   let node: String
   /// Of the agent.
@@ -15,6 +14,8 @@ struct NodeReporter: Sendable {
   let transport: APITransport
   let watch: ClusterWatch
   let logger: Logger
+  /// Returns the number of the cluster's nodes.
+  let nodeCount: @Sendable () -> Int
 
   static let manager = "starling-node"
   /// Between two polls; a state is reported after two polls show it.
@@ -47,7 +48,7 @@ struct NodeReporter: Sendable {
       let hasCounted = status?.access != observed.status["access"] && now.instant >= nextCounts
       guard conditions != before || hasCounted else { continue }
       // Counters change all the time: all nodes together write them twice a second at most.
-      nextCounts = now.instant + .milliseconds(500 * (objects[.nodeNetworks]?.count ?? 0))
+      nextCounts = now.instant + .milliseconds(500 * nodeCount())
       next = now.instant + Self.pause
       let problem =
         await write(.object(["conditions": conditions, "access": status?.access])) ?? ""
@@ -77,9 +78,7 @@ extension NodeStatus {
   /// `nil` if the agent says nothing, or nothing any more.
   static func read(forDocument document: String) -> Self? {
     let path = path(forDocument: document)
-    guard
-      let date = (try? FileManager.default.attributesOfItem(atPath: path))?[.modificationDate]
-        as? Date, abs(date.timeIntervalSinceNow) < Double(silenceSeconds),
+    guard let stamp = FileStamp(path), abs(Int(stamp.age)) < silenceSeconds,
       let content = try? Files.read(path, limit: limit),
       let json = try? JSON(parsing: content.bytes)
     else { return nil }

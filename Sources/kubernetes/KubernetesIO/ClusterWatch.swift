@@ -80,6 +80,13 @@ package actor ClusterWatch {
     return out
   }
 
+  /// Returns `objects`, and what the caller has noted of the changes that led to exactly these.
+  package func objects<Notes: Sendable>(with notes: @Sendable () -> Notes) -> (
+    ClusterObjects, Notes
+  )? {
+    objects.map { ($0, notes()) }
+  }
+
   /// Types that were not listed yet, ascending.
   var unsynced: [ResourceType] {
     watches.filter { !$0.value.machine.isSynced }.keys.sorted()

@@ -7,7 +7,8 @@ extension Operator {
       .namespaces, .services, .endpointSlices, .serviceExports, .serviceImports, .slices,
       .clusterPeers, .signedChangesets,
     ])
-      + ([.serviceCIDRs, .clusterProfiles] + ClusterPlanner.watched + NodeNetworkPlanner.watched
+      + ([.serviceCIDRs, .clusterProfiles, .nodeTables] + ClusterPlanner.watched
+      + NodeNetworkPlanner.watched
       + GatewayOperator.watched).map { type in
         var configuration = WatchConfiguration(type)
         configuration.isOptional = true

@@ -34,8 +34,6 @@ public struct Operator: Sendable {
   private var resolved: [String: [IPAddress]] = [:]
   /// The slice that each namespace names in its label.
   private var labels: [String: String] = [:]
-  /// The reasons why a node does not serve slices, keyed by slice.
-  private var nodeFailures: [String: String] = [:]
   private var services: ServicePlanner
   private var cluster: ClusterPlanner
   private var nodes: NodeNetworkPlanner
@@ -50,7 +48,6 @@ public struct Operator: Sendable {
   private var completed: Observation?
   private var startGuard: StartGuard
   private var sliceRollout = NodeRollout()
-  private var filterRollout = FilterRollout()
   private var events: PendingEvents
 
   public init(_ configuration: Configuration, codec: GatewayCodec) {
@@ -58,13 +55,14 @@ public struct Operator: Sendable {
     let own = configuration.cluster
     var planning = ServicePlanner.Configuration(
       cluster: own.cluster, consent: configuration.consent, home: own.namespace)
-    planning.usesGatewayPath = configuration.usesGatewayPath
+    planning.dataPath = configuration.dataPath
     planning.usesKubeDNS = own.dns == .kubeDNS
     services = ServicePlanner(planning)
     cluster = ClusterPlanner(own)
     nodes = NodeNetworkPlanner(
-      cluster: own.cluster, namespace: own.namespace, usesGatewayPath: configuration.usesGatewayPath
-    )
+      cluster: own.cluster, namespace: own.namespace,
+      path: configuration.dataPath.planner(
+        cluster: own.cluster, fillsCopies: configuration.fillsNodeCopies))
     gateways = GatewayOperator(configuration.gateways, codec)
     mirrors = Mirrors(own)
     inheritance = Inheritance(cluster: own.cluster)
@@ -162,7 +160,7 @@ public struct Operator: Sendable {
   ) -> LocalCluster {
     var local = LocalCluster()
     local.clients = .all
-    local.routesSliceAddresses = !configuration.usesGatewayPath
+    local.routesSliceAddresses = configuration.dataPath.routesSliceAddresses
     local.isLeader = leadership.isLeader
     local.deployments = [:]
     inheritance.follow(observation)
@@ -172,7 +170,10 @@ public struct Operator: Sendable {
       describeServices(objects, observation, in: &local)
       replicas.complete(
         &local, services, observation.view, objects, changed: changed, effects: &effects)
-      describeNodes(objects, in: &local)
+      // The addresses in an outdated slice are adopted when its definition arrives.
+      nodes.describe(
+        objects, changed: changed, mayWrite: leadership.mayWrite && inheritance.outdated.isEmpty,
+        in: &local)
       local.deployments = spreads.workloads(
         observation.view, objects, changed: changed, namespaces: services.namespaces,
         effects: &effects)
@@ -239,18 +240,6 @@ public struct Operator: Sendable {
     local.consent = configuration.consent == .all ? .all : .labelled(labels)
   }
 
-  private mutating func describeNodes(_ objects: ClusterObjects, in local: inout LocalCluster) {
-    // The addresses in an outdated slice are adopted when its definition arrives.
-    local.inheritedEndpoints = nodes.inheritedEndpoints(
-      objects, changed: changed, mayWrite: leadership.mayWrite && inheritance.outdated.isEmpty)
-    let place: ResourceType = configuration.usesGatewayPath ? .deployments : .nodes
-    guard changed.contains(where: { $0.type == place || $0.type == .nodeNetworks }) else { return }
-    local.nodes = NodeNetworkPlanner.nodes(
-      in: objects, usesGatewayPath: configuration.usesGatewayPath)
-    nodes.rollout.findAgents(in: objects)
-    nodeFailures = NodeAcknowledgement.unserved(in: objects)
-  }
-
   // MARK: Carrying out the plan
 
   private mutating func configure(
@@ -266,8 +255,9 @@ public struct Operator: Sendable {
     let facts = StartGuard.Facts(
       doubt: plan.doubt, outdated: inheritance.outdated, objects: objects,
       consent: configuration.consent)
-    var imports = services.plan(
-      objects, plan.view, reachability: plan.reachability,
+    services.invalidate(plan.changedImports)
+    let imports = services.plan(
+      objects, plan.viewOfClients, reachability: plan.reachability,
       refusals: plan.refusals.compactMapValues(\.first?.reason), now: now.wall)
     // These are few, and other clusters cannot cause more of them, so they go first.
     var actions = mirrors.actions(
@@ -279,14 +269,10 @@ public struct Operator: Sendable {
     let networks = nodes.plan(
       plan, objects, changed: changed, services: services, outdated: facts.consenting,
       now: now.instant)
-    var dataPath = networks
+    let tables = nodes.tableActions
+    var dataPath = tables.removals + tables.others + networks
     sliceRollout.update(
       objects, isViewChanged: plan.observation.hasSliceChanges, isWritten: dataPath.isEmpty)
-    // A gateway gets a new address and its permit in one document.
-    let hasNodeFilters = nodes.rollout.hasAgents && !configuration.usesGatewayPath
-    filterRollout.update(
-      objects, grown: hasNodeFilters ? plan.grownImports : [], isWritten: dataPath.isEmpty,
-      now: now.instant)
     // Only the leader creates keys and certificates.
     var gatewayActions: [ObjectDiffer.Action] = []
     if leadership.mayWrite {
@@ -299,22 +285,25 @@ public struct Operator: Sendable {
     report.unsettled = unsettledSlices(actions + dataPath + imports)
     report.mayBeReplaced = mayBeReplaced(by: plan.members)
     report.unserved = nodes.rollout.unserved
-    report.unfiltered = Set(filterRollout.waiting.keys)
-    report.failures = gateways.failures.merging(nodeFailures) { gateway, _ in gateway }
+    report.failures = gateways.failures.merging(nodes.failures) { gateway, _ in gateway }
     report.isLagging =
       !dataPath.isEmpty || !sliceRollout.lagging.isEmpty || gateways.isLagging(objects)
     report.recheckAfter = recheckDelay(now: now.instant)
     report.nextRenewal = gateways.nextRenewal
     gatewayHealth = gateways.health(now: now.instant)
 
-    let paused = services.changedEndpointSlices(of: filterRollout.waiting.keys)
-    if !paused.isEmpty { imports.removeAll { paused.contains($0.id) } }
     let settings = startGuard.settings(actions + gatewayActions, facts)
     let late = Set(gatewayActions.map(\.id))
-    let allowed =
-      settings.filter { !late.contains($0.id) } + networks
-      + settings.filter { late.contains($0.id) }
-      + startGuard.imports(imports, facts, services: services)
+    let guarded = startGuard.imports(imports, facts, services: services)
+    // Removals wait for nothing, unless they are those of a cluster that floods the slice.
+    let removals = services.removals.subtracting(guarded.filter(\.isThrottled).map(\.id))
+      .union(nodes.removals)
+    let first = tables.removals + (networks + guarded).filter { removals.contains($0.id) }
+    let middle =
+      settings.filter { !late.contains($0.id) } + tables.others
+      + networks.filter { !removals.contains($0.id) }
+    let last =
+      settings.filter { late.contains($0.id) } + guarded.filter { !removals.contains($0.id) }
     report.inheritedSlices = inheritance.slices
     if !hasTakenOver, !plan.doubt.isEmpty {
       // The leader may have written what this peer's state lacks.
@@ -324,12 +313,12 @@ public struct Operator: Sendable {
     let catchUpLeft = (startedAt ?? now.instant) + Self.catchUpTime - now.instant
     let isCatchingUp =
       !leadership.isLeader && leadership.holder != configuration.node.hex && catchUpLeft > .zero
-      && (!report.unfiltered.isEmpty || imports.contains { $0.id.type == .endpointSlices })
+      && (!plan.heldImports.isEmpty || imports.contains { $0.id.type == .endpointSlices })
     if isCatchingUp { report.recheckAfter = min(catchUpLeft, report.recheckAfter ?? catchUpLeft) }
     report.hasInherited = isCatchingUp
     // No change waits for these: it is in force when the clusters act by it, not when their Pods run.
     let scaling = spreads.actions(plan.scaleOrders, objects)
-    if leadership.mayWrite { effects.append(.write(scaling + allowed)) }
+    if leadership.mayWrite { effects.append(.write(first + scaling + middle + last)) }
     events.update("spreads", spreads.statements(plan, objects))
     recordEvents(objects, now: now, effects: &effects)
     if let delay = events.lasting.delay(now: now.instant) {
@@ -378,10 +367,8 @@ public struct Operator: Sendable {
   }
 
   private func recheckDelay(now: Instant) -> Duration? {
-    var delays = filterRollout.waiting.values.map { $0 - now }
-    if let end = nodes.inheritedFilters.deadline { delays.append(end - now) }
+    var delays: [Duration] = []
     if let end = nodes.deadline { delays.append(end - now) }
-    if let end = nodes.named.deadline { delays.append(end - now) }
     if let delay = services.recheckAfter { delays.append(delay) }
     if spreads.lacksRole { delays.append(SpreadPlanner.roleInterval) }
     if gateways.needsRecheck { delays.append(Self.gatewayInterval) }

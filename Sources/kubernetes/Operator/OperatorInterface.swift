@@ -11,8 +11,9 @@ extension Operator {
     public var consent: ExportReader.Consent
     /// This peer. Its hexadecimal digits are its identity in the Lease.
     public var node: NodeID
-    /// True if imports lead to the gateways' Pods, and the nodes run no agents.
-    public var usesGatewayPath = false
+    public var dataPath = DataPath.nodes
+    /// True if every NodeNetwork gets copies of what the NodeTables have for it.
+    public var fillsNodeCopies = false
 
     public init(
       cluster: ClusterPlanner.Configuration, gateways: Gateways, consent: ExportReader.Consent,

@@ -3,8 +3,10 @@ import NetlinkIO
 import Nodes
 internal import POSIX
 
-/// Keeps one table, such as that of `HostRules`, in the node's own network, where the agent runs no `nft`.
+/// Keeps the table of `HostRules` in the node's own network, where the agent runs no `nft`.
 struct HostTable {
+  /// True if another program has changed nftables since the last comparison.
+  var isDoubted = true
   private var loaded: (table: NFTable, fingerprint: Int?)?
   private var forwarded = ForwardCounters()
 
@@ -13,9 +15,11 @@ struct HostTable {
   /// - Returns: whether the kernel lacked the table until now.
   @discardableResult
   mutating func load(_ table: NFTable) throws -> Bool {
+    if !isDoubted, loaded?.table == table { return false }
     let found = try table.fingerprint()
-    if found == nil, table.chains.isEmpty { return false }
-    if loaded?.table == table, loaded?.fingerprint == found { return false }
+    if found == nil, table.chains.isEmpty { loaded = (table, nil) }
+    isDoubted = loaded?.table != table || loaded?.fingerprint != found
+    guard isDoubted else { return false }
     try Self.request(table.replacement, "cannot write the nftables table inet \(table.name)")
     loaded = (table, try table.fingerprint())
     forwarded.restart()

@@ -1,6 +1,7 @@
 import Base
 import Glibc
 import NodeHost
+import NodeObjects
 import Nodes
 internal import POSIX
 import Slices
@@ -13,6 +14,7 @@ struct NodeAgent: ~Copyable {
   private var kernel: NodeKernel?
   private var plugin: PluginKeeper
   private var document: NodeDocument?
+  private var reader = DocumentReader()
   private var documentStamp: FileStamp?
   private var documentDigest = ""
   /// Of the document that is in force.
@@ -22,6 +24,9 @@ struct NodeAgent: ~Copyable {
   private var recordStamp: FileStamp?
   private var probes = GatewayProbes()
   private var dead: [String: Set<IPAddress>] = [:]
+  private var stranded: Set<String> = []
+  /// The last plan without an obstacle, and what it follows from.
+  private var planned: (inputs: Inputs, plan: NodePlan)?
   private var mtu: [String: Int] = [:]
   /// Slices that cannot be served here, and why.
   private var unserved: [String: String] = [:]
@@ -36,8 +41,19 @@ struct NodeAgent: ~Copyable {
   /// What the file beside the document says.
   private var reported: NodeStatus?
 
+  private struct Inputs: Equatable {
+    var digest: String
+    var surroundings: NodeKernel.Surroundings
+    var missingIPv6: String?
+    var dead: [String: Set<IPAddress>]
+    var stranded: Set<String>
+    var attachments: [Attachment]
+  }
+
   /// Passes come at least this often: what others changed is put back.
   static let ticksPerCheck = 16
+  /// Every ten minutes a check lists everything, for changes that the kernel does not announce.
+  static let ticksPerListing = 125 * ticksPerCheck
   /// A record whose link does not exist belongs to a Pod that is gone, unless it is just being made.
   static let graceSeconds = 120
 
@@ -56,12 +72,13 @@ struct NodeAgent: ~Copyable {
       lookAtRecords()
       try tick(listener)
       ticks += 1
-      if ticks % Self.ticksPerCheck == 0 {
-        isDirty = true
+      if ticks % Self.ticksPerListing == 0 { kernel?.distrust() }
+      let isCheck = ticks % Self.ticksPerCheck == 0
+      if isCheck {
         countAccess()
         if document?.role == .node { firewallProblem = (try? kernel?.firewallProblem()) ?? "" }
       }
-      if isDirty { pass() }
+      if isDirty || isCheck { pass(isCheck: isCheck) }
       report()
     }
   }
@@ -110,7 +127,7 @@ struct NodeAgent: ~Copyable {
     documentStamp = stamp
     do {
       let bytes = try Files.read(options.document).bytes
-      let next = try NodeDocument(try JSON(parsing: bytes))
+      let next = try reader.read(bytes)
       document = next
       documentDigest = NodeStatus.digest(ofDocument: bytes)
       refusal = ""
@@ -164,6 +181,11 @@ struct NodeAgent: ~Copyable {
     if probes.dead != dead {
       dead = probes.dead
       say("gateways that do not answer: \(dead.values.flatMap { $0 }.sorted())")
+      isDirty = true
+    }
+    if probes.stranded != stranded {
+      stranded = probes.stranded
+      say("slices that divert nothing, because no gateway answers: \(stranded.sorted())")
       isDirty = true
     }
   }
@@ -231,39 +253,44 @@ struct NodeAgent: ~Copyable {
 
   // MARK: A pass
 
-  private mutating func pass() {
-    guard let document, var kernel else { return }
+  private mutating func pass(isCheck: Bool = false) {
+    guard let document, var kernel = kernel.take() else { return }
     isDirty = false
     do {
-      try apply(document, &kernel)
+      try apply(document, &kernel, isCheck: isCheck)
       lastProblem = ""
       digestInForce = documentDigest
     } catch {
       let problem = "\(error)"
       if problem != lastProblem { say(problem) }
+      // The kernel may differ from what is known of it. After a second failure, the next check tries again.
+      kernel.distrust()
+      isDirty = lastProblem.isEmpty
       lastProblem = problem
-      // The next check tries again.
     }
     self.kernel = kernel
   }
 
   /// The guards come first and go last, so whatever fails in between, no packet for a slice leaves the node.
-  private mutating func apply(_ document: NodeDocument, _ kernel: inout NodeKernel) throws {
+  private mutating func apply(_ document: NodeDocument, _ kernel: inout NodeKernel, isCheck: Bool)
+    throws
+  {
     let attachments = try records.all()
-    let guards = RangeGuard(role: document.role)
-    let held = try guards.held()
-    let addresses = try kernel.addresses()
-    let routes = KernelReader.networks([], routes: try kernel.routes())
-    let (missingIPv6, dead) = (kernel.missingIPv6, dead)
+    let found = try kernel.look()
+    let inputs = Inputs(
+      digest: documentDigest, surroundings: found, missingIPv6: kernel.missingIPv6, dead: dead,
+      stranded: stranded, attachments: attachments)
     func makePlan(_ obstacle: PluginObstacle?) -> NodePlan {
       NodePlan(
-        document, nodeMTU: KernelReader.mtu(of: document.underlay, addresses) ?? 1500,
-        own: KernelReader.ownAddresses(addresses),
-        networks: KernelReader.networks(addresses, routes: []), routes: routes, held: held,
-        withoutIPv6: missingIPv6, withoutPlugin: obstacle, dead: dead, attachments: attachments)
+        document, nodeMTU: KernelReader.mtu(of: document.underlay, found.addresses) ?? 1500,
+        own: KernelReader.ownAddresses(found.addresses),
+        networks: KernelReader.networks(found.addresses, routes: []), routes: found.routes,
+        held: found.held, withoutIPv6: inputs.missingIPv6, withoutPlugin: obstacle,
+        dead: inputs.dead, stranded: inputs.stranded, attachments: attachments)
     }
-    var plan = makePlan(nil)
-    let holding = Result { [plan] in try guards.hold(plan.guarded, besides: held) }
+    var plan = planned.flatMap { $0.inputs == inputs ? $0.plan : nil } ?? makePlan(nil)
+    planned = (inputs, plan)
+    let holding = Result { [plan, kernel] in try kernel.holdGuards(plan, found) }
     // Even without the guards: a plugin that must not be in the list stops every new Pod.
     let obstacle = plugin.keep(isNeeded: plan.needsPlugin, now: Self.milliseconds / 1000)
     if obstacle != nil { plan = makePlan(obstacle) }
@@ -271,14 +298,17 @@ struct NodeAgent: ~Copyable {
     note(plan.unserved)
     if document.role == .node {
       try tell(plan.needsPlugin ? document.slices : [])
+      let served = document.slices.filter { plan.mtu[$0.name] != nil }
       probes.expect(
-        document.slices.filter { plan.mtu[$0.name] != nil }.flatMap { slice in
+        served.flatMap { slice in
           slice.gateways.map { .init(slice: slice.name, gateway: $0.address) }
-        })
+        }, in: served.map(\.name))
     }
     try holding.get()
     try kernel.loadHostRules(plan)
-    if let problem = kernel.loadDiversions(plan), conflict.isEmpty { conflict = problem }
+    if let problem = kernel.loadDiversions(plan, verifies: isCheck), conflict.isEmpty {
+      conflict = problem
+    }
     // They would keep a namespace alive that has lost its name.
     if plan.isIdle || (document.role == .node && !kernel.isLinked) { sockets = nil }
     if plan.isIdle {
@@ -299,9 +329,9 @@ struct NodeAgent: ~Copyable {
         say("\(error); UDP flows may keep an old source address")
       }
       try kernel.apply(plan)
-      if document.role == .node { try reap(attachments, kernel) }
+      if document.role == .node { try reap(attachments, &kernel) }
     }
-    try guards.release(held, but: plan.guarded)
+    try kernel.releaseGuards(plan, found)
   }
 
   /// Says once of each slice why it is not served, and that it is again.
@@ -316,7 +346,7 @@ struct NodeAgent: ~Copyable {
   }
 
   /// For the plugin, while the agent is away.
-  private func tell(_ slices: [NodeDocument.Slice]) throws {
+  private func tell(_ slices: [SlicePart]) throws {
     var namespaces = PodNamespaces()
     for slice in slices where slice.overlay == .pod {
       for namespace in slice.namespaces { namespaces.slices[namespace] = slice.name }
@@ -331,7 +361,7 @@ struct NodeAgent: ~Copyable {
 
   /// Runtimes before 1.1 call no GC. A record is there before its link, so a link without a record
   /// is always a leak.
-  private func reap(_ attachments: [Attachment], _ kernel: NodeKernel) throws {
+  private func reap(_ attachments: [Attachment], _ kernel: inout NodeKernel) throws {
     let devices = Set(try kernel.podDevices())
     for device in devices.subtracting(try records.all().map(\.id.device)).sorted() {
       try kernel.drop(device)

@@ -8,17 +8,37 @@ internal import POSIX
 import Slices
 
 /// The kernel's side of one node: reads its state, and applies a plan.
+///
+/// It remembers what it has applied, and lists that again only after another program has changed the network.
 struct NodeKernel {
+  /// What a plan needs of the node's own network.
+  struct Surroundings: Equatable {
+    /// The ranges that have their guard.
+    var held: Set<IPPrefix>
+    var addresses: JSON
+    /// The destinations of other programs' routes.
+    var routes: Set<IPPrefix>
+  }
+
   var role: NodeDocument.Role
   var namespace: String
   var namespacePath: String
-  private var loaded: [String: String] = [:]
-  /// Whether the table of access filters may exist: an earlier process may have left it.
-  private var isFiltering = true
   private var hostTable = HostTable()
-  private var diversionTable = HostTable()
+  private var diversionTable = DiversionTable()
+  private var rules = InnerRules()
   /// The rules that UDP flows were last compared with.
   private var members: [MemberRules] = []
+
+  /// A gateway has one for both.
+  private var hostWatch: KernelWatch?
+  private var innerWatch: KernelWatch?
+  // What is known of the kernel; `nil` if it has to be read.
+  private var surroundings: Surroundings?
+  private var guarded: Set<IPPrefix>?
+  private var link: NodeLink?
+  private var routing: NodeRouting?
+  private var innerAddresses: JSON?
+  private var hasGate = false
 
   init(role: NodeDocument.Role, options: NodeOptions) {
     self.role = role
@@ -34,6 +54,59 @@ struct NodeKernel {
   func inside<Value>(_ body: () throws -> Value) throws -> Value {
     guard role == .node else { return try body() }
     return try NetworkNamespace.inside(try Descriptor(reading: namespacePath), body)
+  }
+
+  // MARK: What is known
+
+  /// Begins a pass.
+  mutating func look() throws -> Surroundings {
+    let watch = try hostWatch ?? KernelWatch()
+    hostWatch = watch
+    if watch.hasNetworkChanged() {
+      (surroundings, guarded, link) = (nil, nil, nil)
+      if role == .gateway { forgetInner() }
+    }
+    if role == .node, watch.haveTablesChanged() {
+      (hostTable.isDoubted, diversionTable.isDoubted) = (true, true)
+    }
+    let found =
+      try surroundings
+      ?? Surroundings(
+        held: try guards.held(), addresses: try host.read("addr show"),
+        routes: KernelReader.networks([], routes: try host.readFamilies("route show")))
+    surroundings = found
+    return found
+  }
+
+  /// Makes the next pass list everything.
+  mutating func distrust() {
+    (surroundings, guarded) = (nil, nil)
+    (hostTable.isDoubted, diversionTable.isDoubted) = (true, true)
+    forgetInner()
+    rules.forgetCounts()
+  }
+
+  private mutating func forgetInner() {
+    (link, routing, innerAddresses, hasGate) = (nil, nil, nil, false)
+  }
+
+  private mutating func watchInner() throws -> KernelWatch {
+    let watch = try (role == .node ? innerWatch : hostWatch) ?? inside { try KernelWatch() }
+    if role == .node { innerWatch = watch }
+    return watch
+  }
+
+  // MARK: Guards
+
+  private var guards: RangeGuard { RangeGuard(role: role) }
+
+  func holdGuards(_ plan: NodePlan, _ found: Surroundings) throws {
+    if guarded != plan.guarded { try guards.hold(plan.guarded, besides: found.held) }
+  }
+
+  mutating func releaseGuards(_ plan: NodePlan, _ found: Surroundings) throws {
+    if guarded != plan.guarded { try guards.release(found.held, but: plan.guarded) }
+    guarded = plan.guarded
   }
 
   // MARK: The agent's namespace and the way to it
@@ -53,10 +126,14 @@ struct NodeKernel {
 
   private var hasHostLink: Bool { if_nametoindex(NodePacketRules.hostLink) != 0 }
 
-  func prepare(_ plan: NodePlan) throws {
+  mutating func prepare(_ plan: NodePlan) throws {
     if role == .node {
       try NetworkNamespace.keep(namespacePath)
-      if !isLinked { try makeLink() }
+      if !isLinked {
+        innerWatch = nil
+        try makeLink()
+      }
+      if try watchInner().hasNetworkChanged() { forgetInner() }
       // Some plugins forward on their own devices only. IPv6 has this setting from Linux 6.17 on (ip-sysctl).
       let link = NodePacketRules.hostLink
       if plan.usesIPv4 { try NetworkSetting.write("ipv4/conf/\(link)/forwarding", "1") }
@@ -106,11 +183,11 @@ struct NodeKernel {
     try inner.run("link set lo up")
   }
 
-  /// Of the node's own network.
-  func addresses() throws -> JSON { try host.read("addr show") }
-
-  /// Of the node's own network, by family.
-  func routes() throws -> [JSON] { try host.readFamilies("route show") }
+  private mutating func addressesInside() throws -> JSON {
+    let found = try innerAddresses ?? inner.read("addr show")
+    innerAddresses = found
+    return found
+  }
 
   /// Restores on both ends of the link what another program removed.
   private func connect(_ plan: NodePlan, _ innerAddresses: JSON) throws {
@@ -119,7 +196,7 @@ struct NodeKernel {
       return NodeLink.end(device, addresses: addresses, routes: routes)
     }
     let observed = NodeLink(
-      host: try end(NodePacketRules.hostLink, host, try addresses()),
+      host: try end(NodePacketRules.hostLink, host, try host.read("addr show")),
       agent: try end(NodePacketRules.agentLink, inner, innerAddresses))
     try host.run(plan.link.commands(from: observed, isInside: false))
     try inner.run(plan.link.commands(from: observed, isInside: true))
@@ -127,19 +204,29 @@ struct NodeKernel {
 
   // MARK: Devices, routes, neighbours
 
-  func apply(_ plan: NodePlan) throws {
-    let addresses = try inner.read("addr show")
-    let observed = KernelReader.items(
+  mutating func apply(_ plan: NodePlan) throws {
+    let commands =
+      try routing.take().map { plan.routing.commands(after: $0, namespace: inner.namespace) }
+      ?? KernelPlan.commands(
+        desired: plan.routing.items, observed: try observedItems(), namespace: inner.namespace)
+    // What the kernel refuses of one slice keeps no other from being served.
+    let failure = run(commands)
+    try watchInner().expect(changes: commands.count)
+    if role == .node, link != plan.link {
+      try connect(plan, try addressesInside())
+      link = plan.link
+    }
+    if let failure { throw failure }
+    routing = plan.routing
+  }
+
+  private mutating func observedItems() throws -> Set<KernelItem> {
+    let addresses = try addressesInside()
+    return KernelReader.items(
       links: try inner.read("-d link show type vxlan"), addresses: addresses,
       routes: try inner.readFamilies("route show proto 83"),
       neighbours: try inner.read("neigh show nud permanent"),
       forwarding: try IPTool(namespace: inner.namespace, program: "bridge").read("fdb show"))
-    let commands = KernelPlan.commands(
-      desired: plan.items, observed: observed, namespace: inner.namespace)
-    // What the kernel refuses of one slice keeps no other from being served.
-    let failure = run(commands)
-    if role == .node { try connect(plan, addresses) }
-    if let failure { throw failure }
   }
 
   /// Neighbouring lines for one program go to it at once.
@@ -169,18 +256,23 @@ struct NodeKernel {
     guard role == .node, try hostTable.load(plan.hostRules), hasHostLink else { return }
     // Without these rules the cluster's plugin masqueraded new flows to the link's address, and the agent drops such
     // flows for as long as they send. The kernel forgets them with the address, which `apply` puts back.
+    link = nil
     try host.run("-4 addr flush dev \(NodePacketRules.hostLink)")
   }
 
   /// Returns why the diversions cannot be loaded; `nil` if they are. Slices work without them, so a kernel that lacks
   /// their modules stops nothing else.
-  mutating func loadDiversions(_ plan: NodePlan) -> String? {
+  ///
+  /// - Parameter verifies: see `DiversionTable.load`.
+  mutating func loadDiversions(_ plan: NodePlan, verifies: Bool) -> String? {
     do {
-      if role == .node { try diversionTable.load(plan.diversionRules) }
+      if role == .node, try diversionTable.load(plan.diversionRules, verifies: verifies) {
+        hostWatch?.expectTransaction()
+      }
       return nil
     } catch {
-      _ = try? diversionTable.load(DiversionRules.empty)
-      return "\(error); without the kernel modules nft_numgen and nft_hash, "
+      _ = try? diversionTable.load(DiversionRules())
+      return "\(error); without Linux 5.4 and its modules nft_numgen and nft_hash, "
         + "a Service's own Pods keep their share of its ordinary name"
     }
   }
@@ -190,13 +282,15 @@ struct NodeKernel {
 
   /// Loads the rules where the slices' devices are. Packets pass again only with the last table.
   mutating func loadRules(_ plan: NodePlan) throws {
-    try loadAccess(plan.accessRules)
-    try load(plan.rules, table: "starling")
-    try load(ForwardGate.script, table: ForwardGate.table)
-    for family in IPTool.families {
-      let rules = try inner.read("\(family) rule show")
-      try inner.run(ForwardGate.commands(observed: rules), family: family)
+    let watch = try watchInner()
+    var rules = rules
+    defer { self.rules = rules }
+    try inside { try rules.load(plan, watch) }
+    for family in IPTool.families where !hasGate {
+      let found = try inner.read("\(family) rule show")
+      try inner.run(ForwardGate.commands(observed: found), family: family)
     }
+    hasGate = true
     hasLoadedRules = true
   }
 
@@ -215,39 +309,18 @@ struct NodeKernel {
     }
   }
 
-  /// If the kernel still has the rules that were loaded last, nothing is loaded.
-  private mutating func load(_ script: String, table: String) throws {
-    let list = ["nft", "--stateless", "--terse", "list", "table", "inet", table]
-    let key = try inside { try? Command.run(list) }.map { "\(script)\($0)" }
-    if let key, loaded[table] == key { return }
-    _ = try inside { try Command.run(["nft", "-f", "-"], input: script) }
-    let after = try inside { try Command.run(list) }
-    loaded[table] = "\(script)\(after)"
-  }
-
-  /// Loads the access filters, or deletes them if `script` is `nil`.
-  private mutating func loadAccess(_ script: String?) throws {
-    if let script {
-      try load(script, table: AccessScript.table)
-    } else if isFiltering {
-      _ = try inside { try Command.run(["nft", "-f", "-"], input: AccessScript.removal) }
-    }
-    isFiltering = script != nil
-  }
-
-  func accessCounts() throws -> AccessCounts {
-    guard isFiltering else { return AccessCounts() }
-    return AccessCounts(
-      listing: try inside {
-        try JSON(parsing: Command.run(["nft"] + AccessCounts.listing), limits: .page)
-      })
+  mutating func accessCounts() throws -> AccessCounts {
+    guard let watch = role == .node ? innerWatch : hostWatch else { return AccessCounts() }
+    var rules = rules
+    defer { self.rules = rules }
+    return try inside { try rules.accessCounts(watch) }
   }
 
   mutating func firewallProblem() throws -> String? { try hostTable.firewallProblem() }
 
   // MARK: Pods' links
 
-  func podDevices() throws -> [String] { KernelReader.podDevices(try inner.read("addr show")) }
+  mutating func podDevices() throws -> [String] { KernelReader.podDevices(try addressesInside()) }
 
   func drop(_ device: String) throws { try inner.run("link del \(device)") }
 
@@ -255,7 +328,7 @@ struct NodeKernel {
 
   /// Takes the agent's namespace away, with the link to it.
   mutating func disconnect() throws {
-    isFiltering = false
+    innerWatch = nil
     if hasHostLink { try host.run("link del \(NodePacketRules.hostLink)") }
     guard Files.exists(namespacePath) else { return }
     // The kernel frees a namespace later, and until then its devices keep their VXLAN identifiers and the port.
@@ -265,7 +338,7 @@ struct NodeKernel {
   }
 
   mutating func removeHostRules() throws {
-    try diversionTable.load(DiversionRules.empty)
+    _ = try diversionTable.load(DiversionRules())
     try hostTable.load(HostRules.empty)
   }
 }

@@ -10,14 +10,13 @@ struct CapacityTracker: Sendable {
   static let flapWindow: UInt64 = 60_000
   /// How long deleted endpoints count as missing if the export does not say how many there should be.
   static let memory: UInt64 = 300_000
-  /// How long the access filters of nodes may take to learn an address.
-  static let warmUp: UInt64 = 1_500
+  /// How far a clock may be set back without an effect.
+  private static let clockSlack: UInt64 = 1_500
 
   private(set) var capacities: [ServiceName: [String: Capacity]] = [:]
   private var histories: [ServiceName: [String: History]] = [:]
   private var deadlines: [ServiceName: UInt64] = [:]
   private var last: UInt64 = 0
-  private var wasFiltered = false
 
   /// The time at which `capacities` changes by itself.
   var nextDeadline: UInt64? { deadlines.values.min() }
@@ -27,23 +26,19 @@ struct CapacityTracker: Sendable {
     _ slice: SliceView, own: OwnCapacity, changed: Changes<ServiceName>, now: UInt64
   ) {
     // After a clock was set back, every deadline would be far away.
-    guard now + Self.warmUp >= last else {
+    guard now + Self.clockSlack >= last else {
       self = CapacityTracker()
       return update(slice, own: own, changed: .all, now: now)
     }
     last = now
-    let isFiltered = slice.access.mode == .enforce
-    defer { wasFiltered = isFiltered }
     let names = changed.elements(or: Set(slice.services.map(\.service)).union(histories.keys))
     for name in names.union(own.changed).union(deadlines.filter { $0.value <= now }.keys) {
       let exports = slice.service(name)?.exports ?? []
       var next: [String: History] = [:]
-      for export in exports where exports.count > 1 || isFiltered {
+      for export in exports where exports.count > 1 {
         let current = own.current(export)
         var history = histories[name]?[export.cluster] ?? History(current)
         history.observe(current, followsReplicas: slice.traffic.followsReplicas, now: now)
-        history.observeAddresses(
-          isFiltered ? export.endpoints : [], areKnown: !wasFiltered, now: now)
         next[export.cluster] = history
       }
       let unusual = next.compactMapValues(\.capacity)
@@ -65,8 +60,6 @@ struct CapacityTracker: Sendable {
     private var rise: (count: Int, at: UInt64)?
     private var hasFallen = false
     private var calmAt: UInt64 = 0
-    private var addresses: Set<IPAddress> = []
-    private var warming: [IPAddress: UInt64] = [:]
 
     init(_ export: ServiceExport) {
       (ready, listed) = Self.count(export)
@@ -77,11 +70,10 @@ struct CapacityTracker: Sendable {
     private var usual: Int { listed == peak - 1 ? listed : peak }
 
     var capacity: Capacity? {
-      usual == ready && steady == ready && warming.isEmpty
-        ? nil : Capacity(usual: usual, steady: steady, warming: Set(warming.keys))
+      usual == ready && steady == ready ? nil : Capacity(usual: usual, steady: steady)
     }
 
-    var deadline: UInt64? { [forgetAt, rise?.at, warming.values.min()].compactMap { $0 }.min() }
+    var deadline: UInt64? { [forgetAt, rise?.at].compactMap { $0 }.min() }
 
     mutating func observe(_ export: ServiceExport, followsReplicas: Bool, now: UInt64) {
       let wasComplete = steady >= usual
@@ -109,15 +101,6 @@ struct CapacityTracker: Sendable {
       if hasFallen, steady >= usual {
         (hasFallen, calmAt) = (false, now + CapacityTracker.flapWindow)
       }
-    }
-
-    mutating func observeAddresses(_ endpoints: [ServiceEndpoint], areKnown: Bool, now: UInt64) {
-      let present = Set(endpoints.map(\.address))
-      warming = warming.filter { $0.value > now && present.contains($0.key) }
-      for address in present.subtracting(addresses) where !areKnown {
-        warming[address] = now + CapacityTracker.warmUp
-      }
-      addresses = present
     }
 
     private static func count(_ export: ServiceExport) -> (ready: Int, listed: Int) {

@@ -223,12 +223,13 @@ public struct Controller: Sendable {
     schedule.request(at: tracker.nextChange, now: now)
     spreads.update(observation, peer: peer, local, reachability: reachability, now: now)
     schedule.request(at: spreads.nextDeadline)
-    imports.update(observation, now: now.instant)
+    imports.update(observation, delay: local.filterDelay, now: now.instant)
+    schedule.request(at: imports.nextDeadline)
     gatewayHosts = GatewayHost.all(in: observation.gateway, own: local.gateways, of: cluster)
     guard let services = local.services else {
       var known = local
       if local.serviceAddresses != nil { known.reached = exports.lastKnownEndpoints(view) }
-      let table = nameTable(known, peer, observation, unfiltered: [])
+      let table = nameTable(known, peer, observation)
       let timeout = (startedAt ?? now.instant) + Self.observationTimeout
       if now.instant < timeout {
         schedule.request(at: timeout)
@@ -244,7 +245,7 @@ public struct Controller: Sendable {
     let gatewayWrites = records.gatewayWrites(local, observation, resolved, now: now.wall)
     let unconnected = readiness.unconnectedSlices(
       observation, local, unpublished: gatewayWrites, heard: peer.heardClusters, now: now.instant)
-    for deadline in [exports.nextDeadline, imports.nextDeadline, readiness.nextDeadline] {
+    for deadline in [exports.nextDeadline, readiness.nextDeadline] {
       schedule.request(at: deadline)
     }
     phase = .configuring(
@@ -257,15 +258,15 @@ public struct Controller: Sendable {
           observation, members: peer.members, reachability: reachability,
           allocators: exports.allocators, endpoints: exports.endpoints, changedServices: changed,
           withdrawnEndpoints: exports.withdrawnAddresses,
-          withdrawnImports: imports.withdrawn, grownImports: imports.grown,
+          withdrawnImports: imports.withdrawn, heldImports: imports.held,
+          changedImports: imports.changed,
           refusals: exports.refusals, spreads: spreads.statuses, scaleOrders: spreads.orders)))
   }
 
   private mutating func nameTable(
-    _ local: LocalCluster, _ peer: PeerSnapshot, _ observation: Observation,
-    unfiltered: Set<ServiceName>
+    _ local: LocalCluster, _ peer: PeerSnapshot, _ observation: Observation
   ) -> NamingTable {
-    let released = imports.releaseNames(except: unfiltered)
+    let held = imports.held
     let slices = view.slices(of: cluster).filter { $0.isActive(cluster) }.map(\.name)
     var sources: [String: NameSources] = [:]
     for slice in slices {
@@ -275,7 +276,7 @@ public struct Controller: Sendable {
         hasServiceAddresses: local.serviceAddresses != nil, localEndpoints: local.reached)
       sources[slice]?.routesSliceAddresses = local.routesSliceAddresses
       sources[slice]?.importedNamespaces = local.importedNamespaces
-      sources[slice]?.heldExports = imports.held[slice] ?? [:]
+      sources[slice]?.heldExports = held[slice] ?? [:]
     }
     let clients =
       switch local.clients {
@@ -289,7 +290,7 @@ public struct Controller: Sendable {
       view, observation.change,
       .init(
         cluster: cluster, zones: configuration.zones, sources: sources,
-        changed: local.readdressed.union(released), clients: clients,
+        changed: local.readdressed.union(imports.changed), clients: clients,
         servers: configuration.servers,
         doubt: peer.doubt, withheld: local.withheld))
   }
@@ -301,7 +302,7 @@ public struct Controller: Sendable {
   ) {
     if let delay = report.recheckAfter { schedule.request(at: now.instant + delay) }
     schedule.request(at: report.nextRenewal, now: now)
-    let table = nameTable(pass.local, pass.peer, pass.observation, unfiltered: report.unfiltered)
+    let table = nameTable(pass.local, pass.peer, pass.observation)
     // Inherited objects show services that an old state lacks. A removed peer's state only gets older.
     let inherited: Changes<String> =
       report.hasInherited || pass.peer.standing == .removed ? .all : .only(report.inheritedSlices)

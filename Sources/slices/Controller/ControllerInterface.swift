@@ -101,8 +101,10 @@ public struct ClusterPlan: Sendable {
   public var withdrawnEndpoints: Set<IPAddress>
   /// The same for other clusters' endpoints, keyed by slice. Access filters still have to know them.
   public var withdrawnImports: [String: [ServiceExport]]
-  /// The imports that gained an address in this pass which access filters have to learn before clients call it.
-  public var grownImports: Set<ServiceName>
+  /// The exports that clients get in place of those of `view`, keyed by slice. They lack addresses that a filter may lack.
+  public var heldImports: [String: [ServiceName: [ServiceExport]]]
+  /// The services whose `withdrawnImports` or `heldImports` may have changed, although the view has not.
+  public var changedImports: Set<ServiceName>
   /// The reasons why services are not exported, or only in part.
   public var refusals: [ServiceName: [ServiceExportReconciler.Refusal]]
   public var spreads: [SpreadStatus]
@@ -111,12 +113,23 @@ public struct ClusterPlan: Sendable {
   public var view: ClustersetView { observation.view }
   public var doubt: Doubt { observation.doubt }
 
+  /// The view with `heldImports`, for everything that leads clients to endpoints.
+  public var viewOfClients: ClustersetView {
+    var out = view
+    for (slice, services) in heldImports {
+      for export in services.values.joined() { out.insert(export, into: slice) }
+    }
+    return out
+  }
+
   public init(
     _ observation: Observation, members: [PeerSnapshot.Member] = [],
     reachability: [String: Reachability] = [:], allocators: [String: AddressAllocator] = [:],
     endpoints: [ServiceName: [ExportedEndpoint]] = [:],
     changedServices: Changes<ServiceName> = .all, withdrawnEndpoints: Set<IPAddress> = [],
-    withdrawnImports: [String: [ServiceExport]] = [:], grownImports: Set<ServiceName> = [],
+    withdrawnImports: [String: [ServiceExport]] = [:],
+    heldImports: [String: [ServiceName: [ServiceExport]]] = [:],
+    changedImports: Set<ServiceName> = [],
     refusals: [ServiceName: [ServiceExportReconciler.Refusal]] = [:], spreads: [SpreadStatus] = [],
     scaleOrders: [ScaleOrder] = []
   ) {
@@ -128,7 +141,8 @@ public struct ClusterPlan: Sendable {
     self.changedServices = changedServices
     self.withdrawnEndpoints = withdrawnEndpoints
     self.withdrawnImports = withdrawnImports
-    self.grownImports = grownImports
+    self.heldImports = heldImports
+    self.changedImports = changedImports
     self.refusals = refusals
     self.spreads = spreads
     self.scaleOrders = scaleOrders
@@ -139,8 +153,6 @@ public struct ClusterPlan: Sendable {
 public struct DataPathReport: Hashable, Sendable {
   /// The slice addresses of planned endpoints that no node serves yet.
   public var unserved: [ServiceName: Set<IPAddress>] = [:]
-  /// The `grownImports`, also of earlier plans, whose new addresses an access filter lacks. Names do not have them yet.
-  public var unfiltered: Set<ServiceName> = []
   /// The reasons why the platform cannot serve slices, keyed by slice.
   public var failures: [String: String] = [:]
   /// The slices for which the platform still has work to do.

@@ -94,7 +94,8 @@ struct ExportLedger: Sendable {
     let moved = adoptAddresses(of: examined, services, local, view)
     var touched: Set<ServiceName> = []
     if !local.compared.isEmpty {
-      touched = replaceExports(services, local.compared, view, now: now)
+      let read = services.services.filter { local.compared.contains($0.service) }
+      touched = replaceExports(LocalServices(services: read), local.compared, view, now: now)
     }
     if !moved.isEmpty {
       let known = LocalServices(services: moved.sorted().compactMap { entries[$0]?.source })

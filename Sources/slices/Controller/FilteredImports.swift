@@ -14,8 +14,8 @@ struct FilteredImports: Sendable {
   }
 
   let cluster: String
-  /// The services of enforcing slices that gained an address in the last update.
-  private(set) var grown: Set<ServiceName> = []
+  /// The services whose `held` or `withdrawn` endpoints changed in the last update.
+  private(set) var changed: Set<ServiceName> = []
   /// The exports of other clusters at the last update, keyed by slice.
   private var known: [String: [ServiceName: [ServiceExport]]] = [:]
   private var withdrawals: [Withdrawal] = []
@@ -23,8 +23,8 @@ struct FilteredImports: Sendable {
   private var filtered: Set<String> = []
   /// The time until which a node may enforce the rules of each slice. Nodes lag behind a change of the mode.
   private var enforcedUntil: [String: Instant] = [:]
-  /// The exports that names keep to while filters lack a newer address, keyed by slice.
-  private(set) var held: [String: [ServiceName: [ServiceExport]]] = [:]
+  /// The services with addresses that a filter may lack, keyed by slice.
+  private var holds: [String: [ServiceName: HeldImport]] = [:]
 
   init(cluster: String) { self.cluster = cluster }
 
@@ -33,65 +33,76 @@ struct FilteredImports: Sendable {
     Dictionary(grouping: filteredWithdrawals, by: \.slice).mapValues { $0.map(\.export) }
   }
 
-  var nextDeadline: Instant { filteredWithdrawals.map(\.end).min() ?? .distantFuture }
+  /// The exports that clients get in place of those of the view, keyed by slice.
+  var held: [String: [ServiceName: [ServiceExport]]] {
+    holds.compactMapValues { $0.isEmpty ? nil : $0.mapValues(\.exports) }
+  }
+
+  var nextDeadline: Instant {
+    let releases = holds.values.flatMap(\.values).compactMap(\.deadline)
+    return (filteredWithdrawals.map(\.end) + releases).min() ?? .distantFuture
+  }
 
   private var filteredWithdrawals: [Withdrawal] {
     withdrawals.filter { filtered.contains($0.slice) }
   }
 
-  /// Lets names follow the view again, except for these services.
-  ///
-  /// - Returns: the services that were held until now.
-  mutating func releaseNames(except unfiltered: Set<ServiceName>) -> Set<ServiceName> {
-    let released = Set(held.values.flatMap(\.keys)).subtracting(unfiltered)
-    held = held.compactMapValues { services in
-      let rest = services.filter { unfiltered.contains($0.key) }
-      return rest.isEmpty ? nil : rest
-    }
-    return released
-  }
-
-  mutating func update(_ observation: Observation, now: Instant) {
+  /// - Parameter delay: see `LocalCluster.filterDelay`.
+  mutating func update(_ observation: Observation, delay: Duration, now: Instant) {
     let slices = observation.view.slices(of: cluster)
     known = known.filter { name, _ in slices.contains { $0.name == name } }
     enforcedUntil = enforcedUntil.filter { known[$0.key] != nil }
+    holds = holds.filter { known[$0.key] != nil }
     filtered = Set(slices.filter { $0.access.mode != .off }.map(\.name))
-    grown = []
+    changed = []
     for slice in slices {
       let until =
         slice.access.mode == .enforce
         ? .distantFuture : min(enforcedUntil[slice.name] ?? now, now + slice.withdrawalTime)
       enforcedUntil[slice.name] = until
-      let isFollowed = known[slice.name] != nil
+      let waits = known[slice.name] != nil && now < until && delay > .zero
       var services = known.removeValue(forKey: slice.name) ?? [:]
-      let changed = observation.changedServices(of: slice.name)
+      let due = holds[slice.name, default: [:]].filter { $0.value.deadline ?? now <= now }.keys
+      let examined = observation.changedServices(of: slice.name)
         .elements(or: Set(services.keys).union(slice.services.map(\.service)))
-      for service in changed.sorted() {
+      for service in examined.union(due).sorted() {
         let current = slice.service(service)?.exports.filter { $0.cluster != cluster } ?? []
-        let addresses = Set(current.flatMap(\.endpoints).map(\.address))
-        let previous = services[service] ?? []
-        if isFollowed, now < until,
-          !addresses.isSubset(of: previous.flatMap(\.endpoints).map(\.address))
-        {
-          grown.insert(service)
-          if held[slice.name]?[service] == nil {
-            held[slice.name, default: [:]][service] = previous
-          }
-        }
-        for var export in previous {
-          export.endpoints.removeAll { addresses.contains($0.address) }
-          guard !export.endpoints.isEmpty else { continue }
-          withdrawals.append(
-            Withdrawal(slice: slice.name, export: export, end: now + slice.withdrawalTime))
-        }
-        services[service] = current.isEmpty ? nil : current
+        let previous = exchange(&services[service], with: current.isEmpty ? nil : current) ?? []
+        let old = holds[slice.name]?[service]
+        var hold = old ?? HeldImport(previous)
+        hold.update(from: previous, to: current, release: waits ? now + delay : now, now: now)
+        let new = hold.deadline == nil ? nil : hold
+        holds[slice.name, default: [:]][service] = new
+        if old?.exports != new?.exports { changed.insert(service) }
+        withdraw(previous, but: current, in: slice, now: now)
       }
       known[slice.name] = services
     }
-    withdrawals.removeAll { withdrawal in
-      let (slice, export) = (observation.view.slices[withdrawal.slice], withdrawal.export)
-      return withdrawal.end <= now
-        || slice?.allowsExport(of: export.service, by: export.cluster) != true
+    endWithdrawals(observation.view, now: now)
+  }
+
+  private mutating func withdraw(
+    _ previous: [ServiceExport], but current: [ServiceExport], in slice: SliceView, now: Instant
+  ) {
+    let addresses = Set(current.flatMap(\.endpoints).map(\.address))
+    for var export in previous {
+      export.endpoints.removeAll { addresses.contains($0.address) }
+      guard !export.endpoints.isEmpty else { continue }
+      withdrawals.append(
+        Withdrawal(slice: slice.name, export: export, end: now + slice.withdrawalTime))
     }
+  }
+
+  private mutating func endWithdrawals(_ view: ClustersetView, now: Instant) {
+    var kept: [Withdrawal] = []
+    for withdrawal in withdrawals {
+      let (slice, export) = (view.slices[withdrawal.slice], withdrawal.export)
+      if now < withdrawal.end, slice?.allowsExport(of: export.service, by: export.cluster) == true {
+        kept.append(withdrawal)
+      } else if filtered.contains(withdrawal.slice) {
+        changed.insert(export.service)
+      }
+    }
+    withdrawals = kept
   }
 }

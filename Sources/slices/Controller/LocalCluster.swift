@@ -33,6 +33,8 @@ public struct LocalCluster: Sendable {
   public var inheritedEndpoints: [ServiceName: [ExportedEndpoint]]?
   /// False if clients reach other clusters only through `serviceAddresses`.
   public var routesSliceAddresses = true
+  /// How long the access filters may take to learn an address of another cluster. Clients get it only then.
+  public var filterDelay = Duration.zero
   /// The clusters that another process had demoted when this one started. Pass them once.
   public var demoted: Set<String> = []
   /// The Deployments that spreads name, keyed by slice. One that is left out is not known yet. `nil`: the platform has none.

@@ -2,6 +2,7 @@ import Base
 import Foundation
 import Kubernetes
 import Logging
+import NodeObjects
 import Nodes
 import ServiceLifecycle
 import Slices

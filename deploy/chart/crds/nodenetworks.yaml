@@ -1,5 +1,5 @@
-# What of the slices is on one node. Written by the peer alone, read by the agents of all nodes; the status is
-# that node's feed's.
+# What of the slices is on one node. Written by the peer alone, read by that node's feed and by the gateways';
+# the status is that node's feed's.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -34,6 +34,10 @@ spec:
               required: [underlay]
               properties:
                 underlay: {description: Address of the node for VXLAN packets., type: string, maxLength: 64}
+                table:
+                  description: "Shared: diversions and the filters' remote addresses are in the NodeTables alone. Copied: they are here too. Absent: the peer keeps no NodeTables."
+                  type: string
+                  enum: [Shared, Copied]
                 gateway:
                   description: Present if the object is that of a gateway.
                   type: object
@@ -54,6 +58,8 @@ spec:
                       cidr: {type: string, maxLength: 64}
                       ipv6Cidr: {description: Prefix of the IPv6 addresses of a dual-stack slice., type: string, maxLength: 64}
                       access: {description: The slice's access rules in the addresses of this node., type: object, x-kubernetes-preserve-unknown-fields: true}
+                      revision: {description: The revision of the slice's NodeTables that goes with this object., type: string, maxLength: 64}
+                      rules: {description: The NodeTable with the access rules for calls to other clusters., type: string, maxLength: 253}
                       block: {description: Address block of this cluster., type: string, maxLength: 64}
                       network: {description: VXLAN network identifier., type: integer, format: int64, minimum: 1, maximum: 16777215}
                       tunnelMTU: {type: integer, format: int64, minimum: 1280, maximum: 65535}
@@ -74,7 +80,7 @@ spec:
                       waiting: {description: Overlay pod; new Pods that wait for the address of their hostname., type: array, maxItems: 65536, items: {type: string, maxLength: 320}}
                       sources: {description: Addresses on this node that can send into the slice., type: array, maxItems: 65536, items: {type: string, maxLength: 64}}
                       diversions:
-                        description: Ports of ClusterIPs whose new connections the node places before kube-proxy.
+                        description: Ports of ClusterIPs whose new connections the node places before kube-proxy. Only with copies.
                         type: array
                         maxItems: 1024
                         items:
@@ -133,6 +139,7 @@ spec:
               properties:
                 access: {description: Connections that the access filters have counted., type: object, x-kubernetes-map-type: atomic, additionalProperties: {type: integer, format: int64}}
                 observedGeneration: {description: The generation that is in force on the node; 0 if the agent has applied none., type: integer, format: int64, minimum: 0}
+                tableGeneration: {description: Equal to observedGeneration while the node's feed reads NodeTables., type: integer, format: int64, minimum: 0}
                 unserved:
                   description: Slices that the agent has left out. Their changes are not in force.
                   type: array

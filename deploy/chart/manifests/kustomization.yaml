@@ -9,6 +9,7 @@ resources:
   - network.yaml
   - crds/clusterpeers.yaml
   - crds/nodenetworks.yaml
+  - crds/nodetables.yaml
   - crds/signedchangesets.yaml
   - crds/slicegateways.yaml
   - crds/slices.yaml

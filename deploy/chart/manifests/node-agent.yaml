@@ -1,7 +1,7 @@
 # The node agent on every node, and the CNI plugin. The agent has no rights at the API server: the
 # process that has NET_ADMIN listens to no network and holds no credentials. It reads one file,
-# /var/lib/starling/node.json on the node; the container beside it keeps that file by the cluster's
-# NodeNetworks, and says there how the agent fares: its token is good for that and nothing else.
+# /var/lib/starling/node.json on the node; the container beside it keeps that file by the node's
+# NodeNetwork and the NodeTables, and reports how the agent fares: its token is good for that and nothing else.
 # deploy/images makes the images: starling-node has starling-node and starling-cni in /usr/bin, a shell,
 # iproute2 and nftables; starling has starling-node-feed.
 apiVersion: v1
@@ -20,7 +20,8 @@ spec:
   updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 10%}}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: starling-node, app.kubernetes.io/part-of: starling}
+      # The peer copies the NodeTables into the NodeNetwork of a node whose agent lacks the last label.
+      labels: {app.kubernetes.io/name: starling-node, app.kubernetes.io/part-of: starling, starling.dev/reads-tables: "true"}
     spec:
       serviceAccountName: starling-node
       automountServiceAccountToken: false

@@ -43,6 +43,7 @@ rules:
   # Slice objects that go with their CRD delete no slices.
   - {apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], resourceNames: [slices.starling.dev], verbs: [get]}
   - {apiGroups: [starling.dev], resources: [slices, clusterpeers, slicegateways, nodenetworks], verbs: [get, list, watch, create, patch, delete]}
+  - {apiGroups: [starling.dev], resources: [nodetables], verbs: [list, watch, create, patch, delete]}
   - {apiGroups: [starling.dev], resources: [slices/status, clusterpeers/status, slicegateways/status, signedchangesets/status], verbs: [patch]}
   - {apiGroups: [starling.dev], resources: [signedchangesets], verbs: [get, list, watch]}
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [get, list, watch, create, patch, delete]}
@@ -153,6 +154,7 @@ kind: ClusterRole
 metadata: {name: starling-node}
 rules:
   - {apiGroups: [starling.dev], resources: [nodenetworks], verbs: [get, list, watch]}
+  - {apiGroups: [starling.dev], resources: [nodetables], verbs: [list, watch]}
   - {apiGroups: [starling.dev], resources: [nodenetworks/status], verbs: [patch]}
   - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
   # To check that a diverted address is that of a Service in the slice.
@@ -209,7 +211,7 @@ metadata:
   name: starling-view
   labels: {rbac.authorization.k8s.io/aggregate-to-view: "true"}
 rules:
-  - {apiGroups: [starling.dev], resources: [slices, clusterpeers, slicegateways, nodenetworks, signedchangesets], verbs: [get, list, watch]}
+  - {apiGroups: [starling.dev], resources: [slices, clusterpeers, slicegateways, nodenetworks, nodetables, signedchangesets], verbs: [get, list, watch]}
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports, serviceimports], verbs: [get, list, watch]}
 ---
 # The roles that can change a namespace's Services can also export them. An export has an effect only in a namespace of a slice.

@@ -1,44 +1,119 @@
 internal import Base
 public import Netlink
+internal import NodeObjects
 internal import Slices
 
-/// The nftables table of a node's diversions, in its own network. It exists only while there are any.
-public enum DiversionRules {
+/// The nftables table of a node's diversions, in its own network. It exists only while there are any, and has an effect only
+/// during its `DiversionLease`.
+public struct DiversionRules: Hashable, Sendable {
+  private struct Part: Hashable, Sendable {
+    var key: String
+    var cidr: IPPrefix
+    /// The callers that may be sent to other clusters.
+    var members: [IPAddress]
+    var diversions: [NodeDiversion]
+
+    func targets(of diversion: NodeDiversion) -> [IPEndpoint] {
+      diversion.permille > 0 ? diversion.targets.filter { cidr.contains($0.address) } : []
+    }
+  }
+
   /// The table without chains: loading it deletes the table.
   public static let empty = NFTable("starling-divert")
 
   /// Just before `dstnat`, where kube-proxy translates. The first binding of a connection stands.
   private static let priority: Int32 = -101
 
+  private var parts: [Part] = []
+  private var own: Set<IPAddress> = []
+
+  /// Creates rules without a diversion.
+  public init() {}
+
   /// - Parameters:
   ///   - slices: those that the node serves.
   ///   - own: the node's own addresses.
-  static func table(_ slices: [NodeDocument.Slice], own: Set<IPAddress>) -> NFTable {
-    var table = empty
-    var (fromPods, fromNode, fromOthers): ([[NFTerm]], [[NFTerm]], [[NFTerm]]) = ([], [], [])
-    for slice in slices where !slice.diversions.isEmpty {
-      let members = "members-\(slice.key)"
-      var ports: [[NFTerm]] = []
-      for (number, diversion) in slice.diversions.enumerated() {
-        let targets = diversion.targets.filter { slice.cidr.contains($0.address) }
-        let borrowed = NFTable.Chain(
-          "borrowed-\(number)-\(slice.key)", rules: rules(diversion, diversion.permille, targets))
-        let local = NFTable.Chain(
-          "local-\(number)-\(slice.key)", rules: rules(diversion, 1_000, diversion.local))
-        if !borrowed.rules.isEmpty { ports.append(match(diversion) + [.goTo(borrowed.name)]) }
-        if !local.rules.isEmpty { fromOthers.append(match(diversion) + [.goTo(local.name)]) }
-        table.chains += [borrowed, local].filter { !$0.rules.isEmpty }
-      }
-      table.chains.append(NFTable.Chain(members, rules: ports))
-      fromPods += slice.sources.map { [.sender($0), .goTo(members)] }
-      if slice.sources.contains(where: own.contains) { fromNode += ports }
+  ///   - stranded: the slices without a gateway. All their callers get the Services' own Pods.
+  init(_ slices: [SlicePart], own: Set<IPAddress>, stranded: Set<String>) {
+    parts = slices.filter { !$0.diversions.isEmpty }.map {
+      Part(
+        key: $0.key, cidr: $0.cidr, members: stranded.contains($0.name) ? [] : $0.sources,
+        diversions: $0.diversions)
     }
-    guard !table.chains.isEmpty else { return table }
-    table.chains += [
-      NFTable.Chain("pods", .nat, .prerouting, priority: priority, rules: fromPods + fromOthers),
-      NFTable.Chain("node", .nat, .output, priority: priority, rules: fromNode),
-    ]
+    self.own = own
+  }
+
+  public var isEmpty: Bool { parts.isEmpty }
+
+  public func table(_ lease: DiversionLease) -> NFTable {
+    var table = Self.empty
+    guard !isEmpty else { return table }
+    for part in parts {
+      table.chains += part.diversions.indices.flatMap { Self.chains(of: $0, in: part) }
+      table.chains.append(NFTable.Chain("members-\(part.key)", rules: Self.ports(part)))
+    }
+    table.chains += callers + Self.entries(lease)
     return table
+  }
+
+  /// Returns the chains whose rules differ from those of `old`; `nil` if the table needs other chains.
+  public func chains(after old: DiversionRules) -> [NFTable.Chain]? {
+    guard parts.count == old.parts.count else { return nil }
+    var out: [NFTable.Chain] = []
+    for (part, before) in zip(parts, old.parts) {
+      guard part.key == before.key, part.cidr == before.cidr,
+        part.diversions.count == before.diversions.count
+      else { return nil }
+      for (number, (new, last)) in zip(part.diversions, before.diversions).enumerated()
+      where new != last {
+        let chains = Self.chains(of: number, in: part)
+        guard new.clusterIP == last.clusterIP, new.transport == last.transport,
+          chains.map(\.name) == Self.chains(of: number, in: before).map(\.name)
+        else { return nil }
+        out += chains
+      }
+    }
+    return own == old.own && parts.map(\.members) == old.parts.map(\.members) ? out : out + callers
+  }
+
+  /// Returns the base chains. They alone change when the lease is renewed.
+  public static func entries(_ lease: DiversionLease) -> [NFTable.Chain] {
+    [("pods", NFTable.Chain.Hook.prerouting), ("node", .output)].map { name, hook in
+      let rule: [NFTerm] = [.during(lease.period), .goTo("from-\(name)")]
+      return NFTable.Chain(name, .nat, hook, priority: priority, rules: [rule])
+    }
+  }
+
+  private var callers: [NFTable.Chain] {
+    var (fromPods, fromNode, fromOthers): ([[NFTerm]], [[NFTerm]], [[NFTerm]]) = ([], [], [])
+    for part in parts {
+      let members = "members-\(part.key)"
+      fromPods += part.members.map { [.sender($0), .goTo(members)] }
+      if part.members.contains(where: own.contains) { fromNode.append([.jump(members)]) }
+      for (number, diversion) in part.diversions.enumerated() where !diversion.local.isEmpty {
+        fromOthers.append(Self.match(diversion) + [.goTo("local-\(number)-\(part.key)")])
+      }
+    }
+    return [
+      NFTable.Chain("from-pods", rules: fromPods + fromOthers),
+      NFTable.Chain("from-node", rules: fromNode),
+    ]
+  }
+
+  private static func ports(_ part: Part) -> [[NFTerm]] {
+    part.diversions.enumerated().filter { !part.targets(of: $1).isEmpty }.map {
+      match($1) + [.goTo("borrowed-\($0)-\(part.key)")]
+    }
+  }
+
+  private static func chains(of number: Int, in part: Part) -> [NFTable.Chain] {
+    let diversion = part.diversions[number]
+    return [
+      NFTable.Chain(
+        "borrowed-\(number)-\(part.key)",
+        rules: rules(diversion, diversion.permille, part.targets(of: diversion))),
+      NFTable.Chain("local-\(number)-\(part.key)", rules: rules(diversion, 1_000, diversion.local)),
+    ].filter { !$0.rules.isEmpty }
   }
 
   private static func match(_ diversion: NodeDiversion) -> [NFTerm] {
@@ -53,7 +128,6 @@ public enum DiversionRules {
   private static func rules(_ diversion: NodeDiversion, _ permille: Int, _ endpoints: [IPEndpoint])
     -> [[NFTerm]]
   {
-    guard permille > 0 else { return [] }
     let (part, whole) = (UInt32(permille), UInt32(1_000 * endpoints.count))
     return endpoints.enumerated().map { index, endpoint in
       let taken = part * UInt32(index)

@@ -5,6 +5,8 @@ public import Base
 public struct GatewayProbes: Sendable {
   public static let intervalMilliseconds = 300
   public static let missLimit = 3
+  /// The rounds of questions without any answer after which a slice is stranded: about 5 s.
+  public static let strandingLimit = 16
 
   private struct State: Hashable, Sendable {
     var unanswered = 0
@@ -23,11 +25,16 @@ public struct GatewayProbes: Sendable {
   }
 
   private var states: [Key: State] = [:]
+  /// The rounds since a gateway of each slice answered.
+  private var silences: [String: Int] = [:]
 
   public init() {}
 
   /// Sets the gateways to probe, and forgets all other gateways.
-  public mutating func expect(_ keys: [Key]) {
+  ///
+  /// - Parameter slices: all that the node serves, also those without a gateway.
+  public mutating func expect(_ keys: [Key], in slices: [String] = []) {
+    silences = Dictionary(slices.map { [silences] in ($0, silences[$0] ?? 0) }) { $1 }
     let old = states
     states = Dictionary(keys.map { ($0, old[$0] ?? State()) }, uniquingKeysWith: { a, _ in a })
   }
@@ -35,12 +42,17 @@ public struct GatewayProbes: Sendable {
   /// One question goes out to each of these.
   public mutating func ask() -> [Key] {
     for key in states.keys { states[key]?.unanswered += 1 }
+    for slice in silences.keys { silences[slice]? += 1 }
     return states.keys.sorted()
   }
 
   public mutating func answered(_ key: Key) {
     states[key]?.unanswered = 0
+    silences[key.slice]? = 0
   }
+
+  /// The slices that have had no way to other clusters for a while.
+  public var stranded: Set<String> { Set(silences.filter { $0.value > Self.strandingLimit }.keys) }
 
   /// The addresses of dead gateways, keyed by slice.
   public var dead: [String: Set<IPAddress>] {

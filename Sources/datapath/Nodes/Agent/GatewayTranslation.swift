@@ -1,4 +1,5 @@
 internal import Base
+internal import NodeObjects
 internal import Slices
 
 /// The packet rules of one slice in a gateway that does the work of the nodes too.
@@ -7,10 +8,10 @@ internal import Slices
 /// the slice goes to the exported Pod from the address of the gateway's Pod. So the cluster's network carries only
 /// packets between Pods.
 struct GatewayTranslation {
-  private let slice: NodeDocument.Slice
+  private let slice: SlicePart
   private let ip: String
   private let tunnel: String
-  private let imports: [NodeDocument.Import]
+  private let imports: [SlicePart.Import]
 
   /// Matches what arrives from the cluster's own network.
   private static let local =
@@ -21,11 +22,11 @@ struct GatewayTranslation {
     "\(local) ct state new meta l4proto { tcp, udp, sctp } th dport "
     + "\(GatewayImportPorts.range.lowerBound)-\(GatewayImportPorts.range.upperBound) drop"
 
-  init(_ slice: NodeDocument.Slice) {
+  init(_ slice: SlicePart) {
     self.slice = slice
     ip = slice.family == .v4 ? "ip" : "ip6"
     tunnel = "\"\(slice.tunnelDevice)\""
-    imports = slice.imports.filter { !$0.targets.isEmpty }.sorted { $0.port < $1.port }
+    imports = (slice.imports ?? []).filter { !$0.targets.isEmpty }.sorted { $0.port < $1.port }
   }
 
   private var fromPods: String { "\(slice.family.nftMatch) \(Self.local)" }

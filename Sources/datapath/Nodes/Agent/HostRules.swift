@@ -1,5 +1,6 @@
 internal import Base
 public import Netlink
+internal import NodeObjects
 
 /// The one nftables table in the node's own network.
 public enum HostRules {
@@ -14,7 +15,7 @@ public enum HostRules {
   ///   - own: the node's own addresses.
   static func table(
     guarding ranges: Set<IPPrefix>, routes: Set<NodeLink.Route>, outside: Set<IPAddress>,
-    slices: [NodeDocument.Slice], own: Set<IPAddress>
+    slices: [SlicePart], own: Set<IPAddress>
   ) -> NFTable {
     var table = empty
     guard !ranges.isEmpty else { return table }
@@ -35,7 +36,7 @@ public enum HostRules {
 
   /// Drops the first packet of a caller outside of a slice, if kube-proxy has given it a borrowed endpoint. The agent's
   /// namespace would drop it too, but after the node has stored the choice. This way the repeated packet gets a new one.
-  private static func callers(_ slices: [NodeDocument.Slice], _ own: Set<IPAddress>) -> [NFTable
+  private static func callers(_ slices: [SlicePart], _ own: Set<IPAddress>) -> [NFTable
     .Chain]
   {
     let members = slices.map { slice in

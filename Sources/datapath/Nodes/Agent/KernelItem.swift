@@ -22,6 +22,18 @@ public enum KernelItem: Hashable, Sendable {
     }
   }
 
+  /// The kernel has one item of each identity.
+  var identity: String {
+    switch self {
+    case .device(let name, _, _, _): "device \(name)"
+    case .address(let address, let device): "address \(address) \(device)"
+    case .route(let destination, _, _): "route \(destination)"
+    case .neighbour(let address, _, let device): "neighbour \(address) \(device)"
+    // Linux keeps one destination for a unicast address (`vxlan_fdb_update_existing` in vxlan_core.c).
+    case .forwarding(let hardware, _, let device): "forwarding \(hardware) \(device)"
+    }
+  }
+
   var deviceName: String {
     switch self {
     case .device(let name, _, _, _): name
@@ -68,11 +80,13 @@ public struct KernelPlan: Hashable, Sendable {
       observed.subtracting(desired).compactMap { item -> String? in
         if case .device(let name, _, _, _) = item { name } else { nil }
       })
+    // `replace` does it in one step, without a moment in which packets are lost.
+    let replaced = Set(desired.subtracting(observed).map(\.identity))
     var last: [Command] = []
     for item in sorted(observed.subtracting(desired)).reversed() {
       if case .device = item {
         out.append(remove(item, namespace))
-      } else if !renewed.contains(item.deviceName), !isReplaced(item, desired) {
+      } else if !renewed.contains(item.deviceName), !replaced.contains(item.identity) {
         last.append(remove(item, namespace))
       }
     }
@@ -81,21 +95,8 @@ public struct KernelPlan: Hashable, Sendable {
     return out + last
   }
 
-  /// `replace` does it in one step, without a moment in which packets are lost.
-  private static func isReplaced(_ item: KernelItem, _ desired: Set<KernelItem>) -> Bool {
-    desired.contains { other in
-      switch (item, other) {
-      case (.route(let a, _, _), .route(let b, _, _)): a == b
-      case (.neighbour(let a, _, let d), .neighbour(let b, _, let e)): a == b && d == e
-      // Linux keeps one destination for a unicast address (`vxlan_fdb_update_existing` in vxlan_core.c).
-      case (.forwarding(let a, _, let d), .forwarding(let b, _, let e)): a == b && d == e
-      default: false
-      }
-    }
-  }
-
   private static func sorted(_ items: Set<KernelItem>) -> [KernelItem] {
-    items.sorted { ($0.order, "\($0)") < ($1.order, "\($1)") }
+    items.map { (key: ($0.order, $0.identity), item: $0) }.sorted { $0.key < $1.key }.map(\.item)
   }
 
   private static func command(

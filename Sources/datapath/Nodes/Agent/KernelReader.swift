@@ -1,9 +1,10 @@
 public import Base
+internal import NodeObjects
 internal import Slices
 
 /// Reads what `ip -j` and `bridge -j` print: only what the agent may have made itself.
 public enum KernelReader {
-  /// Of slices, as `NodeDocument.Slice.device` names them.
+  /// Of slices, as `SlicePart.device` names them.
   static let devicePrefix = "sx-"
 
   /// Parses the kernel's items from the output of `ip` and `bridge`.

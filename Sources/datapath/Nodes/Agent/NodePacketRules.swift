@@ -1,4 +1,5 @@
 internal import Base
+internal import NodeObjects
 internal import Slices
 
 /// The nftables rules of the agent's own namespace and of a gateway's: nothing passes but what a rule
@@ -90,16 +91,16 @@ public enum NodePacketRules {
     return script
   }
 
-  private static func family(_ slice: NodeDocument.Slice) -> String {
+  private static func family(_ slice: SlicePart) -> String {
     slice.family == .v4 ? "ip" : "ip6"
   }
 
-  private static func icmp(_ slice: NodeDocument.Slice) -> String {
+  private static func icmp(_ slice: SlicePart) -> String {
     slice.family == .v4 ? "icmp" : "icmpv6"
   }
 
   private static func sets(
-    _ slice: NodeDocument.Slice, _ endpoints: EndpointRules, _ attachments: [Attachment]
+    _ slice: SlicePart, _ endpoints: EndpointRules, _ attachments: [Attachment]
   ) -> [String] {
     let type = slice.family == .v4 ? "ipv4_addr" : "ipv6_addr"
     return [
@@ -112,7 +113,7 @@ public enum NodePacketRules {
 
   /// A Pod that has a link of its own is met at that link's address: its answers leave by it.
   private static func targets(
-    _ slice: NodeDocument.Slice, _ attachments: [Attachment]
+    _ slice: SlicePart, _ attachments: [Attachment]
   ) -> [EndpointRules.Endpoint] {
     let links = Dictionary(
       attachments.filter { $0.slice == slice.key }.map {
@@ -126,7 +127,7 @@ public enum NodePacketRules {
   }
 
   /// A Pod with a link still sends through the node's own network when it calls a ClusterIP.
-  static func members(_ slice: NodeDocument.Slice, _ attachments: [Attachment]) -> MemberRules {
+  static func members(_ slice: SlicePart, _ attachments: [Attachment]) -> MemberRules {
     let links = Dictionary(grouping: attachments.filter { $0.slice == slice.key }) {
       "\($0.namespace)/\($0.pod)"
     }
@@ -138,15 +139,14 @@ public enum NodePacketRules {
     return MemberRules(slice: slice.key, cidr: slice.cidr, nodeAddress: slice.nodeAddress, sources)
   }
 
-  private static func waiting(_ slice: NodeDocument.Slice, _ attachments: [Attachment]) -> [String]
-  {
+  private static func waiting(_ slice: SlicePart, _ attachments: [Attachment]) -> [String] {
     attachments.filter {
       $0.slice == slice.key && slice.waiting.contains("\($0.namespace)/\($0.pod)")
     }.map { "iifname \"\($0.id.device)\" ct state new drop" }.sorted()
   }
 
   /// What comes from the node's own network has no address in the slice but the node's.
-  private static func source(_ slice: NodeDocument.Slice) -> [String] {
+  private static func source(_ slice: SlicePart) -> [String] {
     let ip = family(slice)
     let own = "iifname \"\(agentLink)\" \(ip) saddr @src-\(slice.key)"
     let to = "snat \(ip) to \(slice.nodeAddress)"
@@ -158,7 +158,7 @@ public enum NodePacketRules {
   }
 
   /// Out: sources of member namespaces. In: exported endpoints at exported ports.
-  private static func service(_ slice: NodeDocument.Slice) -> [String] {
+  private static func service(_ slice: SlicePart) -> [String] {
     let ip = family(slice)
     let device = "iifname \"\(slice.device)\""
     let link = "iifname \"\(agentLink)\""
@@ -179,12 +179,12 @@ public enum NodePacketRules {
       )
   }
 
-  private static func exported(_ slice: NodeDocument.Slice, _ match: String) -> [String] {
+  private static func exported(_ slice: SlicePart, _ match: String) -> [String] {
     EndpointRules.accepting(match, slice: slice.key, family: slice.family)
   }
 
   /// Addresses stay as they are; a Pod's link carries its own address only.
-  private static func pod(_ slice: NodeDocument.Slice) -> [String] {
+  private static func pod(_ slice: SlicePart) -> [String] {
     let ip = family(slice)
     let from = "iifname . \(ip) saddr @pods-\(slice.key)"
     let to = "oifname . \(ip) daddr @pods-\(slice.key)"
@@ -209,7 +209,7 @@ public enum NodePacketRules {
   }
 
   /// Between tunnel and nodes, and between nodes, nothing else.
-  private static func gateway(_ slice: NodeDocument.Slice) -> [String] {
+  private static func gateway(_ slice: SlicePart) -> [String] {
     let ip = family(slice)
     let nodes = "\"\(slice.device)\""
     let tunnel = "\"\(slice.tunnelDevice)\""
@@ -224,7 +224,7 @@ public enum NodePacketRules {
   }
 
   /// Segments that fit, agreed upon at a connection's beginning, both ways. Never raised.
-  private static func clamping(_ slice: NodeDocument.Slice, at device: String, _ mtu: Int)
+  private static func clamping(_ slice: SlicePart, at device: String, _ mtu: Int)
     -> [String]
   {
     let size = mtu - (slice.family == .v4 ? 40 : 60)

@@ -1,19 +1,21 @@
 public import Base
 public import Netlink
+internal import NodeObjects
 public import Slices
 
 /// The kernel items and packet rules that follow from the document of a node or a gateway.
 public struct NodePlan: Hashable, Sendable {
-  public var items: Set<KernelItem>
+  /// The devices, addresses, routes and neighbours.
+  public var routing = NodeRouting()
   /// The rules for `nft -f -`, in the agent's namespace.
   public var rules: String
   /// The part of `rules` that gives endpoints with a hostname their source address.
   public var members: [MemberRules] = []
-  /// The access filters, for the same namespace; `nil` without any.
-  public var accessRules: String?
+  /// The access filters, for the same namespace; empty without any.
+  public var accessRules: AccessScript
   /// The rules for the node's own namespace.
   public var hostRules: NFTable
-  public var diversionRules: NFTable
+  public var diversionRules: DiversionRules
   /// The link from the node's own network to the agent's and back.
   public var link: NodeLink
   public var mtu: [String: Int]
@@ -44,14 +46,14 @@ public struct NodePlan: Hashable, Sendable {
   ///   - missing: why the node's network lacks IPv6; `nil`: it has it.
   ///   - obstacle: why new Pods cannot get a link; `nil`: they can.
   ///   - dead: gateways that do not answer, by slice.
+  ///   - stranded: see `GatewayProbes.stranded`.
   ///   - attachments: of Pods.
   public init(
     _ document: NodeDocument, nodeMTU: Int, own: Set<IPAddress> = [],
     networks: Set<IPPrefix> = [], routes: Set<IPPrefix> = [], held: Set<IPPrefix> = [],
     withoutIPv6 missing: String? = nil, withoutPlugin obstacle: PluginObstacle? = nil,
-    dead: [String: Set<IPAddress>], attachments: [Attachment]
+    dead: [String: Set<IPAddress>], stranded: Set<String> = [], attachments: [Attachment]
   ) {
-    items = []
     mtu = [:]
     var document = document
     let taken = Self.taken(document, networks)
@@ -60,7 +62,7 @@ public struct NodePlan: Hashable, Sendable {
       let route = routes.first(where: slice.cidr.overlaps)
       // A later route does not take a slice's range away: its clients' packets would leave the node unencrypted.
       let overlap =
-        taken.first(where: slice.cidr.overlaps) ?? (held.contains(slice.cidr) ? nil : route)
+        taken.filter(slice.cidr.overlaps).min() ?? (held.contains(slice.cidr) ? nil : route)
       if overlap == nil {
         guarded.insert(slice.cidr)
         if let route {
@@ -100,34 +102,13 @@ public struct NodePlan: Hashable, Sendable {
       let mtu = SliceMTU.of(
         tunnel: slice.tunnelMTU, node: nodeMTU, underlay: document.underlay.family)
       self.mtu[slice.name] = mtu
-      items.insert(
-        .device(slice.device, network: slice.network, local: document.underlay, mtu: mtu))
-      if document.role == .node {
-        items.insert(.address(slice.nodeAddress, device: slice.device))
-        if let route = Self.gateways(slice, dead[slice.name] ?? []) { items.insert(route) }
-      }
-      for neighbour in document.role == .node ? slice.gateways + slice.nodes : slice.nodes {
-        let hardware = KernelPlan.hardware(of: neighbour.underlay)
-        items.insert(.neighbour(neighbour.address, hardware: hardware, device: slice.device))
-        items.insert(
-          .forwarding(hardware: hardware, to: neighbour.underlay, device: slice.device))
-        // Straight there: a gateway that is asked over another one would seem dead.
-        if let host = IPPrefix(neighbour.address, length: neighbour.address.family.bits) {
-          items.insert(.route(host, hops: [], device: slice.device))
-        }
-      }
-      for node in slice.nodes {
-        for prefix in node.behind {
-          items.insert(.route(prefix, hops: [node.address], device: slice.device))
-        }
-      }
+      routing.add(slice, of: document, mtu: mtu, dead: dead[slice.name] ?? [])
     }
     rules = NodePacketRules.script(document, mtu: mtu, attachments: attachments)
     if document.role == .node {
       members = document.slices.map { NodePacketRules.members($0, attachments) }
     }
-    let access = NodePacketRules.access(document, attachments: attachments)
-    accessRules = access.isEmpty ? nil : access.text
+    accessRules = NodePacketRules.access(document, attachments: attachments)
     link =
       document.role == .gateway
       ? NodeLink()
@@ -138,35 +119,22 @@ public struct NodePlan: Hashable, Sendable {
     hostRules = HostRules.table(
       guarding: guarded, routes: link.host.routes, outside: Set(outside), slices: document.slices,
       own: own)
-    diversionRules = DiversionRules.table(document.slices, own: own)
+    diversionRules = DiversionRules(document.slices, own: own, stranded: stranded)
   }
 
-  /// Ranges of the cluster's own nodes, Pods and Services, ascending. A slice that overlaps one would take its
+  /// Ranges of the cluster's own nodes, Pods and Services. A slice that overlaps one would take its
   /// traffic away, as an attacker in a peer may want.
   private static func taken(_ document: NodeDocument, _ networks: Set<IPPrefix>) -> [IPPrefix] {
-    var nodes: Set = [document.underlay]
-    for slice in document.slices {
-      for neighbour in slice.gateways + slice.nodes { nodes.insert(neighbour.underlay) }
-    }
-    return networks.union(document.clusterRanges)
-      .union(nodes.compactMap { IPPrefix($0, length: $0.family.bits) }).sorted()
+    let nodes = document.slices.flatMap { ($0.gateways + $0.nodes).map(\.underlay) }
+    return Array(networks) + document.clusterRanges
+      + (nodes + [document.underlay]).compactMap { IPPrefix($0, length: $0.family.bits) }
   }
 
   /// What Pods in the node's own network send from. It has to be an address that may enter the slice:
   /// the kernel would take one of a bridge for Pods just as well.
   private static func source(
-    _ slice: NodeDocument.Slice, _ underlay: IPAddress, _ own: Set<IPAddress>
+    _ slice: SlicePart, _ underlay: IPAddress, _ own: Set<IPAddress>
   ) -> IPAddress? {
     underlay.family == slice.family ? underlay : slice.sources.sorted().first { own.contains($0) }
-  }
-
-  /// The way to the other clusters: over all gateways that answer and have had a tunnel; over all of them while
-  /// there is none, since a probe may be wrong and an absent route surely is.
-  private static func gateways(
-    _ slice: NodeDocument.Slice, _ dead: Set<IPAddress>
-  ) -> KernelItem? {
-    let live = slice.gateways.filter { !$0.isNew && !dead.contains($0.address) }
-    let hops = (live.isEmpty ? slice.gateways : live).map(\.address).sorted()
-    return hops.isEmpty ? nil : .route(slice.cidr, hops: hops, device: slice.device)
   }
 }

@@ -1,4 +1,5 @@
 internal import Base
+internal import NodeObjects
 internal import Slices
 
 /// The rules that reset TCP connections whose address in this cluster's block has been withdrawn. No route leads there
@@ -7,12 +8,12 @@ internal import Slices
 /// They follow the document and not the routes, so a route that is missing for a moment ends no connection. A SYN may
 /// be ahead of the document, and is left to be sent again.
 struct ResetRules {
-  private let slice: NodeDocument.Slice
+  private let slice: SlicePart
   private let ip: String
 
   private static let reset = "tcp flags & (syn | rst) == 0 reject with tcp reset"
 
-  init(_ slice: NodeDocument.Slice) {
+  init(_ slice: SlicePart) {
     self.slice = slice
     ip = slice.family == .v4 ? "ip" : "ip6"
   }

@@ -30,6 +30,13 @@ public enum ObjectNames {
   /// The label with the role of a Pod in the peers' namespace.
   public static let component = "app.kubernetes.io/component"
   public static let gatewayComponent = "gateway"
+  /// The label with a Pod's program, and its value for node agents.
+  public static let program = "app.kubernetes.io/name"
+  public static let agentProgram = "starling-node"
+  /// The label of the node agents' Pods in the releases whose feeds read NodeTables.
+  public static let readsTables = "starling.dev/reads-tables"
+  /// The annotation of the peers' namespace by which a rollback asks for the copied fields of NodeNetworks.
+  public static let nodeCopies = "starling.dev/node-copies"
   /// The label with the number of a gateway's Pod. A StatefulSet's own label does as well; without both it is 0.
   public static let gatewayReplica = "starling.dev/gateway-replica"
   public static let podIndex = "apps.kubernetes.io/pod-index"

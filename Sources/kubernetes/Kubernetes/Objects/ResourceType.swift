@@ -81,6 +81,10 @@ public struct ResourceType: Hashable, Comparable, Sendable, CustomStringConverti
   public static let signedChangesets = own("signedchangesets", "SignedChangeset")
   /// The configuration of node agents.
   public static let nodeNetworks = own("nodenetworks", "NodeNetwork")
+  /// The NodeNetworks of all nodes. A node's feed watches `nodeNetworks` only for its own.
+  public static let neighbours = nodeNetworks.selecting("neighbours")
+  /// The shards of what all nodes have to know.
+  public static let nodeTables = own("nodetables", "NodeTable")
 
   private static func own(_ plural: String, _ kind: String) -> ResourceType {
     ResourceType(

@@ -35,6 +35,8 @@ public struct WatchMachine: Sendable {
   private var lines = LineSplitter()
   /// Set once a list's token has expired: then pages are too slow for the server's memory.
   private var listsWhole = false
+  /// Objects a page; halved whenever a page is too large.
+  private var pageSize: Int
 
   private enum Phase: Hashable, Sendable {
     case stopped
@@ -53,6 +55,7 @@ public struct WatchMachine: Sendable {
 
   public init(_ configuration: WatchConfiguration, seed: UInt64) {
     self.configuration = configuration
+    pageSize = configuration.pageSize
     store = ObjectStore(limits: configuration.limits)
     rng = SeededGenerator(seed: seed)
   }
@@ -122,7 +125,7 @@ public struct WatchMachine: Sendable {
 
   private mutating func nextPage(token: String, now: Instant, effects: inout [Effect]) {
     phase = .listing(deadline: now + configuration.listTimeout)
-    let limit = listsWhole ? 0 : configuration.pageSize
+    let limit = listsWhole ? 0 : pageSize
     begin(listRequest(limit: limit, token: token), isStream: false, &effects)
   }
 
@@ -317,8 +320,8 @@ public struct WatchMachine: Sendable {
     switch phase {
     case .stopped, .waiting: break
     case .listing:
-      // A list that does not fit one answer never will.
-      if failure == .tooLarge { listsWhole = false }
+      // What does not fit one answer never will.
+      if failure == .tooLarge, !exchange(&listsWhole, with: false) { pageSize = (pageSize + 1) / 2 }
       wait(then: .list, now: now)
     case .checking: wait(then: .list, now: now)
     case .opening: wait(then: .watch, now: now)

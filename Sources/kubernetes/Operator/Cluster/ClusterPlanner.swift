@@ -74,7 +74,7 @@ public struct ClusterPlanner: Sendable {
     let policies = NetworkPolicyPlanner(
       view: view, objects: objects, cluster: configuration.cluster, namespaces: namespaces,
       addresses: services.addresses,
-      gateways: services.configuration.usesGatewayPath ? configuration.namespace : nil)
+      gateways: services.configuration.dataPath == .gateways ? configuration.namespace : nil)
     var desired = policies.desired
     desired += PlacementPlanner.desired(view, namespaces: namespaces, objects)
     let properties = ClusterProperties.types.first(where: objects.isServed) ?? .clusterProperties

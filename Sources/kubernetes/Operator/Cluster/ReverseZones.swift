@@ -1,5 +1,6 @@
 public import Base
 public import Kubernetes
+internal import NodeObjects
 public import Slices
 
 /// The DNS zones in which the addresses of slices have their PTR records.
@@ -28,8 +29,8 @@ public enum ReverseZones {
   public static func of(nodeNetworks: [KubernetesObject]) -> [String] {
     covering(
       nodeNetworks.flatMap { K8s.NodeNetwork($0).slices }.flatMap { slice in
-        var network = SliceNetwork(cidr: slice.json["cidr"]?.string.flatMap { IPPrefix($0) })
-        network.ipv6Cidr = slice.json["ipv6Cidr"]?.string.flatMap { IPPrefix($0) }
+        var network = SliceNetwork(cidr: slice.cidr)
+        network.ipv6Cidr = slice.ipv6Cidr
         return network.ranges
       })
   }

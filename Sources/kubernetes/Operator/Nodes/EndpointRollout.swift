@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// Tracks the endpoints that their nodes do not serve yet. A node serves an endpoint once its agent has acknowledged a
@@ -24,10 +25,12 @@ struct EndpointRollout: Sendable {
     }
   }
 
-  /// Looks for agents. Call it when NodeNetworks changed.
-  mutating func findAgents(in objects: ClusterObjects) {
+  /// Looks for agents in the NodeNetworks that changed.
+  mutating func findAgents(in objects: ClusterObjects, changed: Changes<ObjectID>) {
     guard !hasAgents else { return }
-    hasAgents = objects.list(K8s.NodeNetwork.self).contains { $0.acknowledgement.generation != nil }
+    hasAgents = changed.keys(of: .nodeNetworks, or: objects[.nodeNetworks]?.keys ?? []).contains {
+      objects.get(K8s.NodeNetwork.self, $0)?.acknowledgement.generation != nil
+    }
   }
 
   /// Awaits new endpoints, and reads the agents' acknowledgements.
@@ -86,7 +89,7 @@ struct EndpointRollout: Sendable {
   /// Returns the real addresses that a NodeNetwork lists, keyed by slice address.
   private static func targets(in network: K8s.NodeNetwork) -> [IPAddress: IPAddress] {
     var out: [IPAddress: IPAddress] = [:]
-    for (address, target) in network.slices.flatMap(\.endpoints) { out[address] = target }
+    for endpoint in network.slices.flatMap(\.endpoints) { out[endpoint.address] = endpoint.target }
     return out
   }
 }

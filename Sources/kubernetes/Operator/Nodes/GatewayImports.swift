@@ -1,5 +1,5 @@
 internal import Base
-internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// One port of an imported service, which gateways lead to other clusters.
@@ -24,32 +24,24 @@ struct GatewayImport: Hashable, Sendable {
   /// Returns the entry of a NodeNetwork.
   ///
   /// - Parameter number: the gateways' port.
-  func json(at number: UInt16) -> JSON {
-    .object([
-      "service": .string("\(key.service)"), "servicePort": .integer(Int64(key.port)),
-      "transport": .string(key.transport.rawValue), "port": .integer(Int64(number)),
-      "sticky": isSticky ? true : nil, "targets": .array(targets.map { .string("\($0)") }),
-    ])
+  func entry(at number: UInt16) -> SlicePart.Import {
+    var out = SlicePart.Import(
+      port: number, transport: key.transport, targets: targets, isSticky: isSticky)
+    (out.service, out.servicePort) = (key.service, key.port)
+    return out
   }
 
   /// Returns the imports in the gateways' NodeNetworks, keyed by the gateways' port.
-  static func written(in objects: ClusterObjects) -> [UInt16: GatewayImport] {
+  ///
+  /// - Parameter parts: keyed by the name of their NodeNetwork.
+  static func written(in parts: [String: [SlicePart]]) -> [UInt16: GatewayImport] {
     var out: [UInt16: GatewayImport] = [:]
-    let networks = objects.list(K8s.NodeNetwork.self).filter { $0.gateway != nil }
-    for slice in networks.sorted(by: { $0.name < $1.name }).flatMap(\.slices) {
-      for entry in slice.json["imports"]?.array ?? [] {
-        let parts = (entry["service"]?.string ?? "").split(separator: "/").map { String($0) }
-        guard let number = entry["port"]?.integer.flatMap({ UInt16(exactly: $0) }),
-          out[number] == nil, parts.count == 2,
-          let port = entry["servicePort"]?.integer.flatMap({ UInt16(exactly: $0) }),
-          let transport = TransportProtocol(rawValue: entry["transport"]?.string ?? "")
-        else { continue }
-        out[number] = GatewayImport(
-          key: Key(
-            slice: slice.name ?? "", service: ServiceName(namespace: parts[0], name: parts[1]),
-            transport: transport, port: port),
-          targets: (entry["targets"]?.array ?? []).compactMap { IPEndpoint($0.string ?? "") },
-          isSticky: entry["sticky"] == true)
+    for slice in parts.sorted(by: { $0.key < $1.key }).flatMap(\.value) {
+      for entry in slice.imports ?? [] where out[entry.port] == nil {
+        guard let service = entry.service, let port = entry.servicePort else { continue }
+        out[entry.port] = GatewayImport(
+          key: Key(slice: slice.name, service: service, transport: entry.transport, port: port),
+          targets: entry.targets, isSticky: entry.isSticky)
       }
     }
     return out
@@ -109,14 +101,13 @@ struct GatewayImports: Sendable {
     return exchange(&ports, with: next) != next
   }
 
-  /// Returns the field `imports` of a slice in a NodeNetwork.
-  func json(of slice: String, within ranges: [IPPrefix]) -> JSON {
-    .array(
-      ports.filter { $0.value.key.slice == slice }.sorted { $0.key < $1.key }.map { number, item in
-        var item = item
-        // The slice's range may have changed since the port was written.
-        item.targets.removeAll { target in !ranges.contains { $0.contains(target.address) } }
-        return item.json(at: number)
-      })
+  /// Returns the imports of a slice in a NodeNetwork.
+  func all(of slice: String, within ranges: [IPPrefix]) -> [SlicePart.Import] {
+    ports.filter { $0.value.key.slice == slice }.sorted { $0.key < $1.key }.map { number, item in
+      var item = item
+      // The slice's range may have changed since the port was written.
+      item.targets.removeAll { target in !ranges.contains { $0.contains(target.address) } }
+      return item.entry(at: number)
+    }
   }
 }

@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// The endpoints in NodeNetworks that another process has written: the leader, or this peer before its restart.
@@ -14,18 +15,14 @@ struct InheritedEndpoints: Sendable {
   }
 
   /// Reads the NodeNetworks that changed.
-  mutating func update(_ objects: ClusterObjects, changed: Changes<ObjectID>) {
+  mutating func update(_ written: WrittenNetworks, changed: Changes<ObjectID>) {
     let keys = changed.keys(
-      of: .nodeNetworks,
-      or: objects.all(.nodeNetworks).map(\.key) + byNode.keys.map { ObjectKey(name: $0) })
+      of: .nodeNetworks, or: Set(written.parts.keys).union(byNode.keys).map { ObjectKey(name: $0) })
     var nodes: Set<String> = []
     var gained: [ServiceName: [ExportedEndpoint]] = [:]
-    for key in Set(keys) {
-      let slices = objects.get(K8s.NodeNetwork.self, key)?.slices ?? []
-      let found = slices.flatMap { slice in
-        (slice.json["endpoints"]?.array ?? []).compactMap {
-          PlacedEndpoint($0, slice: slice.name ?? "", node: key.name)
-        }
+    for key in keys {
+      let found = (written.parts[key.name] ?? []).flatMap { slice in
+        slice.endpoints.compactMap { PlacedEndpoint($0, slice: slice.name, node: key.name) }
       }
       let new = Dictionary(found.map { ($0.endpoint.address, $0) }) { $1 }
       let old = exchange(&byNode[key.name], with: new.isEmpty ? nil : new) ?? [:]
@@ -47,30 +44,15 @@ struct InheritedEndpoints: Sendable {
 }
 
 extension PlacedEndpoint {
-  /// Reads an entry that `NodeNetworkPlanner` has written; `nil` if a part is missing or invalid.
-  fileprivate init?(_ json: JSON, slice: String, node: String) {
-    func key(_ field: String) -> ObjectKey? {
-      let parts = (json[field]?.string ?? "").split(separator: "/").map { String($0) }
-      return parts.count == 2 ? ObjectKey(namespace: parts[0], name: parts[1]) : nil
-    }
-    let entries = json["ports"]?.array ?? []
-    let ports = entries.compactMap { entry -> ServicePort? in
-      guard let target = entry["port"]?.integer.flatMap({ UInt16(exactly: $0) }),
-        let transport = TransportProtocol(rawValue: entry["transport"]?.string ?? "")
-      else { return nil }
-      let port = entry["servicePort"]?.integer.flatMap { UInt16(exactly: $0) }
-      return ServicePort(port: port ?? target, transport: transport, targetPort: target)
-    }
-    // An endpoint without ports has every port.
-    guard ports.count == entries.count, let service = key("service"),
-      let address = json["address"]?.string.flatMap({ IPAddress($0) }),
-      let target = json["target"]?.string.flatMap({ IPAddress($0) })
-    else { return nil }
+  /// Reads an entry that `NodeNetworkPlanner` has written; `nil` if it names no service.
+  fileprivate init?(_ entry: SlicePart.Endpoint, slice: String, node: String) {
+    guard let service = entry.service else { return nil }
+    let pod = entry.pod.split(separator: "/").map { String($0) }
     self.init(
       endpoint: ExportedEndpoint(
-        slice: slice, service: ServiceName(namespace: service.namespace, name: service.name),
-        address: address, target: target, ports: ports, node: node,
-        hostname: json["hostname"]?.string ?? ""),
-      pod: key("pod"), isOutside: json["outside"] == true)
+        slice: slice, service: service, address: entry.address, target: entry.target,
+        ports: entry.ports, node: node, hostname: entry.hostname),
+      pod: pod.count == 2 ? ObjectKey(namespace: pod[0], name: pod[1]) : nil,
+      isOutside: entry.isOutside)
   }
 }

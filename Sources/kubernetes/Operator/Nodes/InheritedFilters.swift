@@ -1,5 +1,5 @@
 internal import Base
-internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// The withdrawn addresses of other clusters that the nodes' access filters had when this process started. Clients may
@@ -16,20 +16,26 @@ struct InheritedFilters: Sendable {
   var deadline: Instant? { parts.isEmpty ? nil : end }
 
   /// Reads the filters at the first call. Later calls remove what the slices no longer allow.
-  mutating func update(_ objects: ClusterObjects, _ view: ClustersetView, now: Instant) {
+  ///
+  /// - Returns: the nodes whose parts changed.
+  mutating func update(_ written: WrittenNetworks, _ view: ClustersetView, now: Instant) -> Set<
+    String
+  > {
+    let old = parts
     if end == nil {
       end = now + Self.lifetime
-      for network in objects.list(K8s.NodeNetwork.self) {
-        for slice in network.slices {
-          if let name = slice.name { parts[network.name, default: [:]][name] = slice.access }
+      for (node, slices) in written.parts {
+        for slice in slices where slice.access?.outbound.isEmpty == false {
+          parts[node, default: [:]][slice.name] = slice.access
         }
       }
     }
-    guard let end, now < end else { return parts = [:] }
+    if let end, end <= now { parts = [:] }
     parts = parts.compactMapValues { filters in
       var left: [String: AccessFilter] = [:]
       for (name, filter) in filters { left[name] = view.slices[name].flatMap(filter.withdrawnPart) }
       return left.isEmpty ? nil : left
     }
+    return Set(old.keys.filter { old[$0] != parts[$0] })
   }
 }

@@ -7,14 +7,20 @@ public struct NodeAcknowledgement: Hashable, Sendable {
   public var generation: Int64?
   /// The slices that the agent has left out, with the reason.
   public var unserved: [String: String]
+  /// Whether the feed that confirmed `generation` reads NodeTables.
+  public var readsTables: Bool
 
-  public init(generation: Int64?, unserved: [String: String] = [:]) {
+  public init(generation: Int64?, unserved: [String: String] = [:], readsTables: Bool = true) {
+    self.readsTables = readsTables && generation != nil
     self.generation = generation
     self.unserved = unserved
   }
 
   public init(_ network: KubernetesObject) {
-    self.init(generation: network.status["observedGeneration"]?.integer)
+    // An older feed advances only the first of the two.
+    let generation = network.status["observedGeneration"]?.integer
+    self.init(
+      generation: generation, readsTables: network.status["tableGeneration"]?.integer == generation)
     for entry in network.status["unserved"]?.array ?? [] {
       if let slice = entry["slice"]?.string { unserved[slice] = entry["reason"]?.string ?? "" }
     }
@@ -27,14 +33,17 @@ public struct NodeAcknowledgement: Hashable, Sendable {
     }
     return [
       "observedGeneration": generation.map(JSON.integer) ?? .null,
+      "tableGeneration": generation.flatMap { readsTables ? .integer($0) : nil } ?? .null,
       "unserved": entries.isEmpty ? .null : .array(entries),
     ]
   }
 
   /// The slices that a node does not serve, with the first such node and its reason. Nodes that are down do not count.
-  public static func unserved(in objects: ClusterObjects) -> [String: String] {
-    let failing = objects.all(.nodeNetworks).filter { $0.status["unserved"] != nil }
-    return failing.sorted { $0.name < $1.name }.reduce(into: [:]) { out, network in
+  static func unserved(among names: Set<String>, in objects: ClusterObjects) -> [String: String] {
+    let failing = names.sorted().compactMap {
+      objects[ObjectID(.nodeNetworks, ObjectKey(name: $0))]
+    }
+    return failing.reduce(into: [:]) { out, network in
       let view = K8s.NodeNetwork(network)
       guard view.isAwaited(in: objects) else { return }
       for (slice, reason) in Self(network).unserved where out[slice] == nil {

@@ -1,74 +1,63 @@
 internal import Base
+internal import NodeObjects
 internal import Slices
 
-/// The diversions of all Services, as NodeNetworks have them.
-struct NodeDiversions: Hashable, Sendable {
+/// The diversions of all Services, as nodes get them.
+struct NodeDiversions: Sendable {
   private struct Entry: Hashable, Sendable {
-    var service: ServiceName
     var diversion: Diversion
     /// The end of a handover.
     var end: Instant?
   }
 
-  /// The most diversions of a slice, and the most endpoints in one list, that a NodeNetwork accepts.
-  static let limit = 1_024
-  static let listLimit = 64
-  /// The endpoints of a slice's diversions together. It keeps a NodeNetwork below the size that etcd accepts.
+  /// The endpoints of a slice's copied diversions together. It keeps a NodeNetwork below the size that etcd accepts.
   static let endpointLimit = 8_192
   /// How long a diversion outlives the Service's last Pod. kube-proxy learns of the borrowed endpoints only then, and
   /// refuses connections until its next pass.
   static let handoverTime: Duration = .seconds(10)
 
-  /// Keyed by slice.
-  private var entries: [String: [Entry]] = [:]
+  private var entries: [ServiceName: [Entry]] = [:]
+  /// The time at which each service's next handover ends.
+  private var ends: [ServiceName: Instant] = [:]
 
   /// The time at which the next handover ends.
-  var deadline: Instant? { entries.values.joined().compactMap(\.end).min() }
+  var deadline: Instant? { ends.values.min() }
+  var services: [ServiceName] { Array(entries.keys) }
 
-  /// Replaces the diversions, and returns true if they changed.
-  mutating func update(_ diversions: [ServiceName: [Diversion]], now: Instant) -> Bool {
-    let old = exchange(&entries, with: [:])
-    let earlier = Dictionary(grouping: old.values.joined(), by: \.service)
-    for (service, own) in diversions.sorted(by: { $0.key < $1.key }) {
-      for diversion in own where entries[diversion.slice, default: []].count < Self.limit {
-        var entry = Entry(service: service, diversion: diversion)
-        if diversion.isHandover {
-          let last = earlier[service]?.first { $0.diversion.hasPort(of: diversion) }
-          entry.end = last.map { $0.end ?? now + Self.handoverTime }
-          guard let end = entry.end, now < end else { continue }
+  /// Takes the diversions of some services from `all`, and returns the services for which nodes get others.
+  mutating func update(
+    _ services: Changes<ServiceName>, _ all: [ServiceName: [Diversion]], now: Instant
+  ) -> Set<ServiceName> {
+    let examined = services.elements(or: Set(all.keys).union(entries.keys))
+    return examined.union(ends.filter { $0.value <= now }.keys).filter { service in
+      let old = entries[service] ?? []
+      let new = (all[service] ?? []).compactMap { diversion -> Entry? in
+        guard diversion.isHandover else { return Entry(diversion: diversion) }
+        let last = old.first { $0.diversion.hasPort(of: diversion) }
+        guard let end = last.map({ $0.end ?? now + Self.handoverTime }), now < end else {
+          return nil
         }
-        entries[diversion.slice, default: []].append(entry)
+        return Entry(diversion: diversion, end: end)
       }
+      (entries[service], ends[service]) = (new.isEmpty ? nil : new, new.compactMap(\.end).min())
+      return old != new
     }
-    return entries != old
   }
 
-  /// Returns the field `diversions` of a slice in a node's NodeNetwork; `nil` if there are none.
-  func json(of slice: String, on node: String) -> JSON? {
-    guard let entries = entries[slice] else { return nil }
-    let most = min(Self.listLimit, Self.endpointLimit / (2 * entries.count))
-    return .array(
-      entries.map { entry in
-        let diversion = entry.diversion
-        return .object([
-          "service": .string("\(entry.service)"),
-          "clusterIP": .string("\(IPEndpoint(diversion.address, port: diversion.port))"),
-          "transport": .string(diversion.transport.rawValue),
-          "permille": .integer(Int64(diversion.permille)),
-          "sticky": diversion.isSticky ? true : nil,
-          "targets": Self.sample(diversion.permille > 0 ? diversion.targets : [], most, node),
-          "local": Self.sample(diversion.local, most, node),
-        ])
-      })
+  /// Returns the diversions of a service, with all their endpoints.
+  func all(of service: ServiceName, in slice: String) -> [NodeDiversion] {
+    (entries[service] ?? []).map(\.diversion).filter { $0.slice == slice }.map {
+      NodeDiversion(
+        service: service, clusterIP: IPEndpoint($0.address, port: $0.port), transport: $0.transport,
+        permille: $0.permille, isSticky: $0.isSticky, targets: $0.permille > 0 ? $0.targets : [],
+        local: $0.local)
+    }
   }
 
-  /// Each node takes other endpoints of a long list, so that all of them get traffic.
-  private static func sample(_ all: [IPEndpoint], _ most: Int, _ node: String) -> JSON? {
-    var texts = all.map { "\($0)" }
-    if texts.count > most {
-      let ranked = texts.map { (StableHash.of("\(node) \($0)"), $0) }.sorted { $0 < $1 }
-      texts = ranked.prefix(most).map(\.1).sorted()
-    }
-    return texts.isEmpty ? nil : .array(texts.map { .string($0) })
+  /// Returns the diversions of a slice for the NodeNetwork of a node that needs copies.
+  func copies(of slice: String, for node: String) -> [NodeDiversion] {
+    let listed = entries.keys.sorted().flatMap { all(of: $0, in: slice) }
+    let most = NodeDiversion.listLength(count: listed.count, room: Self.endpointLimit)
+    return listed.prefix(NodeDiversion.limit).map { $0.sample(most, for: node) }
   }
 }

@@ -1,6 +1,7 @@
 internal import Base
 internal import Controller
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// Decides which endpoints send from their own slice address, and which Pods have to wait for theirs.
@@ -10,6 +11,13 @@ internal import Slices
 struct NodeMembers: Sendable {
   /// How long a Pod with an address waits at most. Its Service may never select it.
   static let waitingTime: Duration = .seconds(10)
+
+  /// The endpoints of a node that send from their own address, and the Pods that wait to become such endpoints.
+  struct Found {
+    /// Keyed by slice address.
+    var sources: [IPAddress: MemberSource] = [:]
+    var waiting: Set<ObjectKey> = []
+  }
 
   private struct Node: Sendable {
     /// The end of each Pod's waiting time; `distantFuture` while it has no address.
@@ -51,13 +59,33 @@ struct NodeMembers: Sendable {
     return out
   }
 
-  /// Begins to plan a node. Call `sources` and `waits` for each of its slices afterwards.
+  /// Begins to plan a node. Call `find` for each of its slices afterwards.
   mutating func begin(_ node: String) { previous = nodes.removeValue(forKey: node)?.ends ?? [:] }
+
+  mutating func find(in slice: ClusterLayout.Slice, on node: String, _ pass: NodePass) -> Found {
+    var out = Found(
+      sources: sources(
+        among: pass.placement.endpoints(of: slice.name, on: node), on: node,
+        own: pass.layout.hosts[node] ?? [], in: pass.plan.view.slices[slice.name]))
+    // A Pod that can send already goes on, also when its Service is exported later.
+    let settled = Set(
+      out.sources.values.map(\.target) + (pass.written[node, slice.name]?.sources ?? []))
+    for (key, pod) in pass.layout.pods.pods(on: node)
+    where pass.layout.namespaces[key.namespace] == slice.name {
+      guard let name = pod.namingService, !pod.isOptedOut,
+        pass.services.index.isExported(ServiceName(namespace: key.namespace, name: name)),
+        settled.isDisjoint(with: pod.addresses),
+        pod.addresses.isEmpty || pod.addresses.contains(where: slice.admits)
+      else { continue }
+      if waits(key, pod) { out.waiting.insert(key) }
+    }
+    return out
+  }
 
   /// Returns the sources of a node's endpoints in one slice, keyed by slice address.
   ///
   /// - Parameter own: the node's addresses.
-  mutating func sources(
+  private mutating func sources(
     among endpoints: [PlacedEndpoint], on node: String, own: [IPAddress], in slice: SliceView?
   ) -> [IPAddress: MemberSource] {
     // An EndpointSlice can list any address, and must not change how the Pods of another namespace send.
@@ -77,7 +105,7 @@ struct NodeMembers: Sendable {
   }
 
   /// Returns true if a Pod that expects a slice address of its own, and has not sent yet, has to wait.
-  mutating func waits(_ key: ObjectKey, _ pod: NodePods.Pod) -> Bool {
+  private mutating func waits(_ key: ObjectKey, _ pod: NodePods.Pod) -> Bool {
     let end =
       pod.addresses.isEmpty
       ? .distantFuture : min(previous[key] ?? .distantFuture, now + Self.waitingTime)

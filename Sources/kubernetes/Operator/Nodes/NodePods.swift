@@ -13,7 +13,14 @@ struct NodePods: Sendable {
     var gateway: Gateway?
     /// See `K8s.Pod.namingService`.
     var namingService: String?
+    /// `nil` unless the Pod is a node agent.
+    var agent: Agent?
   }
+
+  typealias Entry = (key: ObjectKey, pod: Pod)
+
+  /// Whether the feed of a node agent reads NodeTables, by the label of its Pod.
+  enum Agent: Hashable, Sendable { case current, older }
 
   struct Gateway: Hashable, Sendable {
     var replica: Int
@@ -27,7 +34,8 @@ struct NodePods: Sendable {
     ["metadata", "labels", ObjectNames.podIndex], ["metadata", "labels", ObjectNames.slice],
     ["metadata", "labels", ObjectNames.component], ["spec", "nodeName"], ["spec", "hostNetwork"],
     ["status", "phase"], ["status", "podIP"], ["status", "podIPs"], ["spec", "hostname"],
-    ["spec", "subdomain"],
+    ["spec", "subdomain"], ["metadata", "labels", ObjectNames.program],
+    ["metadata", "labels", ObjectNames.readsTables],
   ]
 
   /// The namespace in which gateways run.
@@ -47,13 +55,20 @@ struct NodePods: Sendable {
   subscript(key: ObjectKey) -> Pod? { pods[key] }
 
   /// Returns the Pods of a node, ascending by key.
-  func pods(on node: String) -> [(key: ObjectKey, pod: Pod)] {
+  func pods(on node: String) -> [Entry] {
     (byNode[node] ?? []).sorted().compactMap { key in pods[key].map { (key, $0) } }
   }
 
   /// Returns the Pod that owns an address, and the Pod's node.
   func place(of address: IPAddress) -> (pod: ObjectKey, node: String)? {
     places[address].flatMap { key in pods[key].map { (key, $0.node) } }
+  }
+
+  /// Returns the nodes that have a Pod with one of these addresses.
+  func nodes(with addresses: Set<IPAddress>) -> Set<String> {
+    guard !addresses.isEmpty else { return [] }
+    let hosts = inHostNetwork.values.filter { !addresses.isDisjoint(with: $0.addresses) }
+    return Set(addresses.compactMap { place(of: $0)?.node } + hosts.map(\.node))
   }
 
   /// Updates or removes a Pod, and returns the nodes that the change affects.
@@ -82,7 +97,14 @@ struct NodePods: Sendable {
     return Pod(
       node: node, addresses: object.addresses, usesHostNetwork: object.usesHostNetwork,
       isOptedOut: object.isOptedOut, gateway: gateway(object),
-      namingService: object.namingService)
+      namingService: object.namingService, agent: agent(object))
+  }
+
+  private func agent(_ object: K8s.Pod) -> Agent? {
+    guard object.namespace == namespace,
+      object.labels[ObjectNames.program] == ObjectNames.agentProgram
+    else { return nil }
+    return object.labels[ObjectNames.readsTables] == nil ? .older : .current
   }
 
   /// Only a client that may create Pods in the peers' namespace can create gateways.

@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// The gateways' Pods and ports to which imports lead, in a cluster without node agents.
@@ -20,28 +21,30 @@ struct GatewayEndpoints: Sendable {
   mutating func update(_ objects: ClusterObjects) -> Set<ServiceName> {
     let old = self
     // A gateway that has applied nothing yet does not serve any port.
-    let networks = objects.list(K8s.NodeNetwork.self).filter {
+    let all = objects.list(K8s.NodeNetwork.self).filter { $0.gateway != nil }
+    let parts = all.reduce(into: [:]) { $0[$1.name] = $1.slices }
+    let networks = all.filter {
       $0.gateway?.isReady == true && $0.acknowledgement.generation ?? 0 > 0
     }
     (addresses, ports, awaited, hasStarted) = ([:], [:], [:], true)
     for network in networks {
       let own = network.gateway?.addresses ?? []
-      for slice in network.slices
+      for slice in parts[network.name] ?? []
       where !own.contains(where: { slice.isNewGateway(at: $0) == true }) {
-        addresses[slice.name ?? "", default: []] += own
+        addresses[slice.name, default: []] += own
       }
     }
     addresses = addresses.mapValues { $0.sorted() }
     let listed = networks.map { network in
-      Set(network.slices.flatMap { $0.json["imports"]?.array ?? [] }.map { $0["port"]?.integer })
+      Set((parts[network.name] ?? []).flatMap { $0.imports ?? [] }.map(\.port))
     }
-    for (number, item) in GatewayImport.written(in: objects).sorted(by: { $0.key > $1.key }) {
+    for (number, item) in GatewayImport.written(in: parts).sorted(by: { $0.key > $1.key }) {
       var isServed = true
       for (network, listed) in zip(networks, listed)
       where old.hasStarted && old.ports[item.key] != number {
         let first =
           old.awaited[number]?[network.name]
-          ?? (listed.contains(Int64(number)) ? network.generation : nil)
+          ?? (listed.contains(number) ? network.generation : nil)
         awaited[number, default: [:]][network.name] = first
         // An object that was created again counts from 1.
         let needed = first.map { min($0, network.generation) } ?? .max

@@ -17,11 +17,11 @@ struct HomeImport {
   private let key: ObjectKey
 
   /// Returns `nil` if the service needs no such address.
-  init?(_ copy: NameCopy, usesGatewayPath: Bool) {
+  init?(_ copy: NameCopy, on path: DataPath) {
     let isNeeded =
       copy.slice.network?.overlay == SliceOverlay.none
       ? copy.service.exports.contains { $0.ports.contains { $0.port != $0.targetPort } }
-      : usesGatewayPath
+      : !path.routesSliceAddresses
     guard isNeeded, copy.slice.dns.ordinaryNames, copy.service.type == .clusterSetIP else {
       return nil
     }

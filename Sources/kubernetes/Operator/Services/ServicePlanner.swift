@@ -15,8 +15,7 @@ public struct ServicePlanner: Sendable {
     /// The type of ServiceExports, in the version that is served.
     public var exports: ResourceType
     public var imports: ResourceType
-    /// True if imports lead to the gateways' Pods.
-    public var usesGatewayPath = false
+    public var dataPath = DataPath.nodes
     /// True if the cluster's DNS is kube-dns.
     public var usesKubeDNS = false
 
@@ -43,6 +42,8 @@ public struct ServicePlanner: Sendable {
     /// Whether more than one cluster exports the service.
     var isShared = false
     var actions: [ObjectDiffer.Action] = []
+    /// Whether `actions` take an endpoint from clients.
+    var isRemoval = false
   }
 
   public let configuration: Configuration
@@ -133,7 +134,7 @@ public struct ServicePlanner: Sendable {
     if !affected.namespaces.isEmpty {
       dirty.formUnion(index.services.filter { affected.namespaces.contains($0.namespace) })
     }
-    if configuration.usesGatewayPath, changed.contains(where: { $0.type == .nodeNetworks }) {
+    if configuration.dataPath == .gateways, changed.contains(where: { $0.type == .nodeNetworks }) {
       dirty.formUnion(gateways.update(objects))
     }
     dirty.formUnion(shares.retry())
@@ -145,6 +146,9 @@ public struct ServicePlanner: Sendable {
     updateView(view, change)
     isFirst = false
   }
+
+  /// Makes this pass plan some services, although neither the objects nor the view changed.
+  mutating func invalidate(_ services: Set<ServiceName>) { dirty.formUnion(services) }
 
   /// Plans all services again if the MCS types gain or lose fields.
   private mutating func updateSchema(_ changed: Changes<ObjectID>, _ objects: ClusterObjects) {
@@ -219,10 +223,10 @@ public struct ServicePlanner: Sendable {
     let whole = change?.slices ?? Set(view.slices.keys)
     if !whole.isEmpty { sliceFamilies = ExportReader.families(view, configuration.cluster) }
     for name in whole { dirty.formUnion(view.slices[name]?.services.map(\.service) ?? []) }
-    dirty.formUnion(
-      entries.filter { entry in
-        change == nil || entry.value.slice.map { whole.contains($0) } ?? false
-      }.keys)
+    if change == nil || !whole.isEmpty {
+      dirty.formUnion(
+        entries.filter { change == nil || $0.value.slice.map(whole.contains) == true }.keys)
+    }
     for services in change?.services.values.map({ $0 }) ?? [] { dirty.formUnion(services) }
     // A service gains an alias when another service gives it up.
     let previous = exchange(&aliases, with: view.slices.mapValues(\.aliases))
@@ -305,7 +309,7 @@ public struct ServicePlanner: Sendable {
       cluster: configuration.cluster, consent: configuration.consent,
       reachability: reachability, local: local, families: families,
       imports: configuration.imports, schema: schema, addressless: addressless, now: now)
-    if configuration.usesGatewayPath { input.gateways = gateways }
+    if configuration.dataPath == .gateways { input.gateways = gateways }
     input.home = configuration.home
     input.displaced = displaceAddresses(objects, view)
     let imports = ImportPlanner(view, objects, index, input, namespaces: namespaces, only: dirty)
@@ -348,6 +352,8 @@ public struct ServicePlanner: Sendable {
         actions.append(action)
       }
       entries[service]?.actions = actions
+      entries[service]?.isRemoval = EndpointRemoval.isAmong(
+        actions, for: (desired[service] ?? []) + ordinary.desired, objects)
       if actions.isEmpty { unsettled.remove(service) } else { unsettled.insert(service) }
       if actions.isEmpty, desired[service] == nil, entries[service]?.finding == nil {
         entries[service] = nil
@@ -383,6 +389,11 @@ public struct ServicePlanner: Sendable {
     diversions[service] = plan.diversions.isEmpty ? nil : plan.diversions
     if !plan.statements.isEmpty { statements[service, default: []].formUnion(plan.statements) }
     return plan
+  }
+
+  /// The objects of the services whose outstanding requests take an endpoint from clients.
+  var removals: Set<ObjectID> {
+    Set(unsettled.compactMap { entries[$0] }.filter(\.isRemoval).flatMap(\.actions).map(\.id))
   }
 
   /// The services with outstanding requests that more than one cluster exports.
@@ -490,7 +501,7 @@ public struct ServicePlanner: Sendable {
 
   private func homeImport(_ service: ServiceName, _ view: ClustersetView) -> HomeImport? {
     nameCopy(service, view).flatMap {
-      HomeImport($0, usesGatewayPath: configuration.usesGatewayPath)
+      HomeImport($0, on: configuration.dataPath)
     }
   }
 

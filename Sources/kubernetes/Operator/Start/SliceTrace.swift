@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// A part of a slice's definition that the cluster's objects show. A state that lacks it is older than the objects, or else

@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// An export as the cluster's objects show it.
@@ -52,8 +53,9 @@ struct WrittenExport: Sendable {
       guard let source = part.labels[MCS.sourceClusterLabel] else { continue }
       parts[ServiceIndex.service(of: part.object), default: [:]][source, default: []].append(part)
     }
-    let relayed = Dictionary(
-      grouping: GatewayImport.written(in: objects).values, by: \.key.service)
+    let gateways = objects.list(K8s.NodeNetwork.self).filter { $0.gateway != nil }
+    let ports = GatewayImport.written(in: gateways.reduce(into: [:]) { $0[$1.name] = $1.slices })
+    let relayed = Dictionary(grouping: ports.values, by: \.key.service)
     return objects.all(imports).map(K8s.ServiceImport.init).flatMap { object -> [WrittenExport] in
       guard object.isOurs, let slice = object.labels[ObjectNames.slice] else { return [] }
       let name = object.service

@@ -1,6 +1,6 @@
 internal import Base
 internal import Kubernetes
-internal import Slices
+internal import NodeObjects
 
 extension K8s {
   /// The fields of a NodeNetwork that the operator reads back. `NodeNetworkPlanner` writes the spec, and the node's agent
@@ -11,16 +11,15 @@ extension K8s {
 
     init(_ object: KubernetesObject) { self.object = object }
 
-    var slices: [Slice] { (object.spec["slices"]?.array ?? []).map(Slice.init) }
+    /// The parts that are not damaged. Each access decodes them.
+    var slices: [SlicePart] {
+      (object.spec["slices"]?.array ?? []).compactMap { try? SlicePart($0) }
+    }
+    var table: NodeNetworkSpec.TableUse? { .init(rawValue: object.spec["table"]?.string ?? "") }
     var acknowledgement: NodeAcknowledgement { NodeAcknowledgement(object) }
 
     /// The gateway that the object belongs to; `nil` if it is that of a node.
-    var gateway: (addresses: [IPAddress], isReady: Bool)? {
-      object.spec["gateway"].map { json in
-        let addresses = (json["addresses"]?.array ?? []).compactMap { IPAddress($0.string ?? "") }
-        return (addresses, json["ready"] == true)
-      }
-    }
+    var gateway: NodeNetworkSpec.Gateway? { object.spec["gateway"].map { .init($0) } }
 
     /// Returns true if changes wait for the agent: its node is not down, or its gateway is ready.
     func isAwaited(in objects: ClusterObjects) -> Bool {
@@ -32,38 +31,14 @@ extension K8s {
       K8s.StatusCondition.all(in: object.status).contains { $0.reason != "AgentSilent" }
     }
 
-    /// The node's part of one slice.
-    struct Slice {
-      let json: JSON
+    /// True if a feed has written the status, even if it has taken all back since.
+    var hasHadFeed: Bool { object.json["status"] != nil }
+  }
+}
 
-      var name: String? { json["name"]?.string }
-      /// The node's own address in the slice.
-      var nodeAddress: IPAddress? { json["nodeAddress"]?.string.flatMap { IPAddress($0) } }
-      /// The range of the node's Pods in the slice.
-      var chunk: IPPrefix? { json["chunk"]?.string.flatMap { IPPrefix($0) } }
-
-      /// The real addresses that may enter the slice.
-      var sources: [IPAddress] {
-        (json["sources"]?.array ?? []).compactMap { IPAddress($0.string ?? "") }
-      }
-
-      var access: AccessFilter? { json["access"].map(AccessFilter.init) }
-
-      /// Returns true if the gateway at this address of its Pod is marked as new; `nil` if it is not listed.
-      func isNewGateway(at underlay: IPAddress) -> Bool? {
-        json["gateways"]?.array?.first { $0["underlay"]?.string == "\(underlay)" }
-          .map { $0["isNew"] == true }
-      }
-
-      /// The slice address and the real address of each exported endpoint.
-      var endpoints: [(address: IPAddress, target: IPAddress?)] {
-        (json["endpoints"]?.array ?? []).compactMap { entry in
-          guard let address = entry["address"]?.string.flatMap({ IPAddress($0) }) else {
-            return nil
-          }
-          return (address, entry["target"]?.string.flatMap { IPAddress($0) })
-        }
-      }
-    }
+extension SlicePart {
+  /// Returns true if the gateway at this address of its Pod is marked as new; `nil` if it is not listed.
+  func isNewGateway(at underlay: IPAddress) -> Bool? {
+    gateways.first { $0.underlay == underlay }?.isNew
   }
 }

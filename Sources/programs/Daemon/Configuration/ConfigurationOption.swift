@@ -164,6 +164,10 @@ public struct ConfigurationOption: Hashable, Sendable {
       "kubernetes.dataPath", .choice(["nodes", "gateways"]), "nodes",
       "How Pods reach the gateways: by routes on the nodes, or directly, without node agents."),
     .init(
+      "kubernetes.nodeCopies", .choice(["auto", "always"]), "auto",
+      "Which NodeNetworks get copies of diversions and remote addresses: those of older agents, or all, which is costly in a large cluster."
+    ),
+    .init(
       "kubernetes.dns.listen", .list(.endpoint), [],
       "Addresses of the name server for slices, UDP and TCP."
     ),

@@ -45,6 +45,8 @@ public struct DaemonConfiguration: Hashable, Sendable {
     public var consent: String
     /// `nodes` or `gateways`.
     public var dataPath: String
+    /// Whether every NodeNetwork gets copies of what the NodeTables have for it.
+    public var fillsNodeCopies: Bool
     public var dnsListen: [IPEndpoint]
     /// `none`, `coredns`, `coredns-custom` or `kube-dns`.
     public var dnsAdapter: String
@@ -155,6 +157,7 @@ public struct DaemonConfiguration: Hashable, Sendable {
       stopDelay: read.duration("kubernetes.stopDelay"),
       consent: read.text("kubernetes.consent") ?? "labelled",
       dataPath: read.text("kubernetes.dataPath") ?? "nodes",
+      fillsNodeCopies: read.text("kubernetes.nodeCopies") == "always",
       dnsListen: read.list("kubernetes.dns.listen") { IPEndpoint($0) },
       dnsAdapter: read.text("kubernetes.dns.adapter") ?? "none",
       dnsConfigMaps: read.list("kubernetes.dns.configMaps") { $0 },

@@ -34,7 +34,8 @@ extension Operator.Configuration {
         zones: identity.genesis.zones + [NameRules.clustersetZone]),
       gateways: gateways, consent: ExportReader.Consent(rawValue: options.consent) ?? .labelled,
       node: engine.nodeID)
-    usesGatewayPath = options.dataPath == "gateways"
+    dataPath = DataPath(rawValue: options.dataPath) ?? .nodes
+    fillsNodeCopies = options.fillsNodeCopies
   }
 }
 

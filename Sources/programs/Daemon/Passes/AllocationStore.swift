@@ -4,8 +4,11 @@ internal import Slices
 
 /// Slice addresses that were given out, kept in the store so that they survive a restart: one line
 /// for each, `slice block key address`.
-enum AllocationStore {
+struct AllocationStore: Sendable {
   static let name = "allocations"
+
+  /// The allocators of the last `text`, and their lines, keyed by slice.
+  private var saved: [String: (allocator: AddressAllocator, lines: [IPAddress: String])] = [:]
 
   static func load(from store: ChangesetStore) throws(StorageError) -> [String: AddressAllocator] {
     let text = String(decoding: try store.value(name) ?? [], as: UTF8.self)
@@ -25,10 +28,23 @@ enum AllocationStore {
     }
   }
 
-  static func text(_ allocators: [String: AddressAllocator]) -> String {
-    allocators.sorted { $0.key < $1.key }.map { slice, allocator in
-      allocator.allocations.map { "\(slice) \(allocator.block) \($0.key) \($0.value)\n" }
-        .sorted().joined()
-    }.joined()
+  /// Returns the value to store. It writes only the lines of the allocations that changed since the last call.
+  mutating func text(_ allocators: [String: AddressAllocator]) -> [UInt8] {
+    var old = exchange(&saved, with: [:])
+    var out: [UInt8] = []
+    for (slice, allocator) in allocators.sorted(by: { $0.key < $1.key }) {
+      let last = old.removeValue(forKey: slice).flatMap {
+        $0.allocator.block == allocator.block ? $0 : nil
+      }
+      var lines: [IPAddress: String] = Dictionary(minimumCapacity: allocator.allocations.count)
+      for (key, address) in allocator.allocations {
+        let kept = last?.allocator.holder(of: address) == key ? last?.lines[address] : nil
+        let line = kept ?? "\(slice) \(allocator.block) \(key) \(address)\n"
+        lines[address] = line
+        out += line.utf8
+      }
+      saved[slice] = (allocator, lines)
+    }
+    return out
   }
 }

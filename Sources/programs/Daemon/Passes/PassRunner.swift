@@ -52,6 +52,7 @@ final class PassRunner: Sendable {
   private let watchdog: Watchdog
   private let logger: Logger
   private let state = Mutex(State())
+  private let allocations = Mutex(AllocationStore())
   private let wakeUps = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
   /// - Parameter servers: the addresses at which `dns` listens.
@@ -177,7 +178,7 @@ final class PassRunner: Sendable {
 
   private func save(_ allocators: [String: AddressAllocator]) {
     do throws(StorageError) {
-      try store.setValue(Array(AllocationStore.text(allocators).utf8), for: AllocationStore.name)
+      try store.setValue(allocations.withLock { $0.text(allocators) }, for: AllocationStore.name)
     } catch {
       logger.error(
         "cannot save address allocations; addresses may change at a restart",

@@ -34,6 +34,7 @@ struct DaemonOptions: ParsableArguments {
   @Option(help: help("kubernetes.stopDelay")) var kubernetesStopDelay: String?
   @Option(help: help("kubernetes.consent")) var kubernetesConsent: String?
   @Option(help: help("kubernetes.dataPath")) var kubernetesDataPath: String?
+  @Option(help: help("kubernetes.nodeCopies")) var kubernetesNodeCopies: String?
   @Option(help: help("kubernetes.dns.listen")) var kubernetesDnsListen: [String] = []
   @Option(help: help("kubernetes.dns.adapter")) var kubernetesDnsAdapter: String?
   @Option(help: help("kubernetes.dns.configMaps")) var kubernetesDnsConfigMaps: [String] = []
@@ -80,6 +81,7 @@ struct DaemonOptions: ParsableArguments {
       "kubernetes.stateSecret": kubernetesStateSecret,
       "kubernetes.stopDelay": kubernetesStopDelay,
       "kubernetes.consent": kubernetesConsent, "kubernetes.dataPath": kubernetesDataPath,
+      "kubernetes.nodeCopies": kubernetesNodeCopies,
       "kubernetes.dns.listen": joined(kubernetesDnsListen),
       "kubernetes.dns.adapter": kubernetesDnsAdapter,
       "kubernetes.dns.configMaps": joined(kubernetesDnsConfigMaps),

@@ -4,17 +4,18 @@ import Feeds
 import Foundation
 import Host
 import Logging
+import Nodes
 import ServiceLifecycle
 import UnixSignals
 
-/// Follows the cluster's NodeNetworks for one node agent, which itself has no network access.
+/// Follows the cluster's objects for one node agent, which itself has no network access.
 struct StarlingNodeFeed: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "starling-node-feed",
     abstract: "Write the document of a node agent (starling-node) from the cluster's API.",
     discussion: """
       An error changes nothing: the document stays, and the agent keeps the current network.
-      In a Pod the ServiceAccount is used; it needs to list and watch nodenetworks.starling.dev, \
+      In a Pod the ServiceAccount is used; it needs to list and watch nodenetworks and nodetables of starling.dev, \
       and to patch nodenetworks/status, where it reports the agent's state.
       With --secret it also writes the plan of a gateway (starling-gateway) from that Secret, and \
       reports the state of the tunnels in slicegateways.starling.dev.
@@ -46,20 +47,21 @@ struct StarlingNodeFeed: AsyncParsableCommand {
   var kubeconfig = ""
 
   @Option(
-    help: "Write the document once from the output of 'kubectl get nodenetworks -o json', and exit."
+    help:
+      "Write the document once from the output of 'kubectl get nodenetworks,nodetables -o json', and exit."
   )
   var from: String?
 
   func run() async throws {
     let subject = try subject()
-    if let from {
-      guard try NodeFeed.compose(subject, from: from, to: document) else {
-        throw ValidationError("node not found in \(from)")
-      }
-      return
-    }
     signal(SIGPIPE, SIG_IGN)
     let logger = StandardErrorLog.logger("starling-node-feed", level: "info", format: .text)
+    if let from {
+      let cluster = try ListedCluster(reading: from)
+      guard try await cluster.write(subject, to: document, kubeconfig: kubeconfig, logger: logger)
+      else { throw ValidationError("node not found in \(from)") }
+      return
+    }
     var feeds: [any Service] = [
       try NodeFeed(
         subject, name: secret, document: document, plan: secret == nil ? nil : plan,

@@ -212,11 +212,9 @@ struct ServiceNames: Sendable {
           ? sources.ownEndpoints(of: signed, in: view) : nil
         ready = own?.filter(\.ready) ?? ready.filter(hasServicePorts)
       }
-      // New and terminating endpoints serve only as a last resort, as in `EndpointSelection`.
-      let warming = sources.reachability.capacities[service.service]?[export.cluster]?.warming ?? []
+      // Terminating endpoints serve only as a last resort, as in `EndpointSelection`.
       let staying = ready.filter { !$0.isTerminating }
-      let choices = [staying.filter { !warming.contains($0.address) }, staying, ready]
-      return (choices.first { !$0.isEmpty } ?? []).map(\.address)
+      return (staying.isEmpty ? ready : staying).map(\.address)
     }
 
     private static func podLabel(_ endpoint: ServiceEndpoint) -> String {

@@ -38,6 +38,14 @@ public struct AccessCounts: Hashable, Sendable {
     }
   }
 
+  /// Replaces the counts of rules by the packets of the table's counters, keyed by name. The flows stay.
+  public mutating func replace(counters: [String: Int64]) {
+    for (name, packets) in counters {
+      counts[name] = nil
+      add(.integer(packets), to: name)
+    }
+  }
+
   /// Adds up the `json` of several nodes.
   public init(summing reports: [JSON] = []) {
     for member in reports.flatMap({ $0.members ?? [] }) { add(member.value, to: member.name) }

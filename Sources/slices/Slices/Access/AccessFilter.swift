@@ -14,7 +14,7 @@ public struct AccessFilter: Hashable, Sendable {
   }
 
   /// Slice addresses that have the same permits.
-  struct Destination: Hashable, Sendable {
+  public struct Destination: Hashable, Sendable {
     /// `nil`: all.
     var addresses: [IPAddress]?
     var permits: [Permit]
@@ -24,7 +24,7 @@ public struct AccessFilter: Hashable, Sendable {
   public internal(set) var isEnforced = true
   /// The addresses of callers by group; `everyone` has all that the peer knows.
   var groups: [String: [IPAddress]] = [:]
-  var outbound: [Destination] = []
+  public var outbound: [Destination] = []
   var inbound: [Destination] = []
   /// The gateways of other clusters, which `starling verify` contacts from a standalone host.
   var gateways: [IPAddress] = []
@@ -32,6 +32,9 @@ public struct AccessFilter: Hashable, Sendable {
   public var pods: [String: IPAddress] = [:]
 
   static let everyone = "_all"
+
+  /// The groups that have a caller on the node.
+  public var callingGroups: Set<String> { Set(groups.keys) }
 
   /// Gives the address of a Pod's own link the permissions of that Pod.
   public mutating func add(_ link: IPAddress, toPod pod: String) {
@@ -68,13 +71,13 @@ extension AccessFilter {
 }
 
 extension AccessFilter.Destination {
-  fileprivate var json: JSON {
+  public var json: JSON {
     .object([
       "addresses": addresses.map { .descriptions($0) }, "permits": .array(permits.map(\.json)),
     ])
   }
 
-  fileprivate init(_ json: JSON) {
+  public init(_ json: JSON) {
     addresses = json["addresses"]?.addresses
     permits = (json["permits"]?.array ?? []).compactMap(AccessFilter.Permit.init)
   }

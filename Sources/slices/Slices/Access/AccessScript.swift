@@ -4,7 +4,7 @@ public import Base
 ///
 /// It checks the first packet of a connection, with one lookup by destination. The script replaces the rules in one
 /// transaction and keeps the table: its hooks never go away, and its counters go on.
-public struct AccessScript: Sendable {
+public struct AccessScript: Hashable, Sendable {
   /// The table's name, in the family `inet`.
   public static let table = "starling-access"
   public static let removal = "table inet \(table)\ndelete table inet \(table)\n"
@@ -22,6 +22,8 @@ public struct AccessScript: Sendable {
   private var objects: Set<String> = []
   private var sets: [String: [IPAddress]] = [:]
   private var chains: [String: [String]] = [:]
+  /// On a node: the number of each destination's chain, keyed by the chain that jumps there.
+  private var jumps: [String: [IPAddress: Int]] = [:]
 
   /// Creates an empty script.
   public init(_ place: Place) { self.place = place }
@@ -77,10 +79,8 @@ public struct AccessScript: Sendable {
     let isTranslated = place == .gateway && direction == .outbound
     let address = isTranslated ? "\(ip) daddr" : "ct original \(ip) daddr"
     let port = isTranslated ? "th dport" : "ct original proto-dst"
-    var (jumps, rules) = ([String](), [String]())
-    // An exporter may list an address twice, and the kernel would refuse the whole script.
-    var seen: Set<IPAddress> = []
-    for (index, destination) in destinations.enumerated() {
+    var (numbers, rules) = ([IPAddress: Int](), [String]())
+    for (index, destination) in merged(destinations).enumerated() {
       let lines = destination.permits.compactMap { permit in
         match(permit, part, port).map { "\($0)\(counter("\(prefix)/\(permit.rule)")) accept" }
       }
@@ -89,12 +89,17 @@ public struct AccessScript: Sendable {
         continue
       }
       chains["\(chain)/\(index)"] = lines
-      jumps += addresses.filter { $0.family == part.family && seen.insert($0).inserted }.map {
-        "\($0) : jump \(chain)/\(index)"
+      // An exporter may list an address twice, and the kernel would refuse the whole script.
+      for address in addresses where address.family == part.family && numbers[address] == nil {
+        numbers[address] = index
       }
     }
-    if !jumps.isEmpty {
-      rules.insert("\(address) vmap { \(jumps.joined(separator: ", ")) }", at: 0)
+    if place == .node {
+      jumps[chain] = numbers
+      objects.insert("map inet \(Self.table) \(Self.map(chain)) { type \(part.type) : verdict; }")
+      rules.insert("\(address) vmap @\(Self.map(chain))", at: 0)
+    } else if !numbers.isEmpty {
+      rules.insert("\(address) vmap \(Self.list(Self.elements(numbers, chain)))", at: 0)
     }
     objects.insert(
       "set inet \(Self.table) \(chain) { type \(part.type) . \(part.type) . inet_proto . inet_service; flags dynamic, timeout; timeout 1d; size \(AccessCounts.flowLimit); }"
@@ -105,6 +110,36 @@ public struct AccessScript: Sendable {
         "ct state new \(counter("\(prefix)/\(AccessCounts.noRule)"))",
       ] + (part.isEnforced ? NodeRules.refusal(part.family.nftMatch) : [])
     return chain
+  }
+
+  /// On a node, joins the destinations with equal permits and sorts them, so that a chain keeps its number.
+  private func merged(_ all: [AccessFilter.Destination]) -> [AccessFilter.Destination] {
+    guard place == .node else { return all }
+    var addresses: [[AccessFilter.Permit]: [IPAddress]] = [:]
+    for destination in all {
+      guard let own = destination.addresses else { continue }
+      addresses[destination.permits, default: []] += own
+    }
+    let named = addresses.map { permits, addresses in
+      let name = AccessFilter.Destination(addresses: nil, permits: permits).json.description
+      return (name: name, value: AccessFilter.Destination(addresses: addresses, permits: permits))
+    }
+    return all.filter { $0.addresses == nil } + named.sorted { $0.name < $1.name }.map(\.value)
+  }
+
+  private static func map(_ chain: String) -> String { "\(chain)/to" }
+
+  private static func elements(_ numbers: [IPAddress: Int], _ chain: String) -> [String] {
+    numbers.sorted { $0.key < $1.key }.map { "\($0) : jump \(chain)/\($1)" }
+  }
+
+  private static func list(_ elements: [String]) -> String {
+    "{ \(elements.joined(separator: ", ")) }"
+  }
+
+  /// Returns the line that adds or deletes elements, if there are any.
+  private static func edit(_ verb: String, _ name: String, _ elements: [String]) -> [String] {
+    elements.isEmpty ? [] : ["\(verb) element inet \(table) \(name) \(list(elements))"]
   }
 
   /// - Parameter dialled: the expression for the port that the caller dialled in the slice.
@@ -141,9 +176,7 @@ public struct AccessScript: Sendable {
     lines += objects.sorted().map { "add \($0)" }
     for (name, addresses) in sets.sorted(by: { $0.key < $1.key }) {
       lines.append("flush set \(table) \(name)")
-      guard !addresses.isEmpty else { continue }
-      lines.append(
-        "add element \(table) \(name) { \(addresses.map(\.description).joined(separator: ", ")) }")
+      lines += Self.edit("add", name, addresses.map(\.description))
     }
     lines.append("table \(table) {")
     for (name, rules) in chains.sorted(by: { $0.key > $1.key }) {
@@ -155,6 +188,33 @@ public struct AccessScript: Sendable {
       lines += ["chain \(name) {"] + (name.contains("/") ? [] : hook) + rules + ["}"]
     }
     lines.append("}")
+    for (chain, numbers) in jumps.sorted(by: { $0.key < $1.key }) {
+      lines.append("flush map \(table) \(Self.map(chain))")
+      lines += Self.edit("add", Self.map(chain), Self.elements(numbers, chain))
+    }
     return lines.joined(separator: "\n") + "\n"
+  }
+
+  /// Returns the input for `nft -f -` while the kernel has `old`; empty if nothing differs. If only addresses differ, it
+  /// names only those.
+  public func text(after old: AccessScript) -> String {
+    guard objects == old.objects, chains == old.chains else { return text }
+    var lines: [String] = []
+    for (name, addresses) in sets.sorted(by: { $0.key < $1.key }) {
+      let before = old.sets[name] ?? []
+      guard before != addresses else { continue }
+      lines += Self.edit(
+        "delete", name, Set(before).subtracting(addresses).sorted().map { "\($0)" })
+      lines += Self.edit("add", name, Set(addresses).subtracting(before).sorted().map { "\($0)" })
+    }
+    for (chain, numbers) in jumps.sorted(by: { $0.key < $1.key }) {
+      let before = old.jumps[chain] ?? [:]
+      guard before != numbers else { continue }
+      let gone = before.filter { numbers[$0.key] != $0.value }.keys.sorted()
+      let new = numbers.filter { before[$0.key] != $0.value }
+      lines += Self.edit("delete", Self.map(chain), gone.map { "\($0)" })
+      lines += Self.edit("add", Self.map(chain), Self.elements(new, chain))
+    }
+    return lines.map { $0 + "\n" }.joined()
   }
 }

@@ -21,7 +21,6 @@ public struct EndpointSelection: Hashable, Sendable {
   /// The clusters that could serve, and do not because their peers are not heard, ascending.
   public private(set) var passedOver: [String] = []
   private let local: String
-  private var warming: Set<IPAddress> = []
 
   /// The selected clusters, ascending.
   public var clusters: [String] { Set(shares.map(\.cluster)).sorted() }
@@ -67,15 +66,10 @@ public struct EndpointSelection: Hashable, Sendable {
     _ reachability: Reachability
   ) {
     let capacities = reachability.capacities[service.service] ?? [:]
-    // New endpoints serve only while no cluster has others. So do terminating ones, as in KEP-1669.
-    let new = Set(capacities.filter { $0.key != local }.values.flatMap(\.warming))
-    for (skipped, takesTerminating) in [(new, false), ([], false), ([], true)] where shares.isEmpty
-    {
-      warming = skipped
+    // Terminating endpoints serve only while no cluster has others, as in KEP-1669.
+    for takesTerminating in [false, true] where shares.isEmpty {
       let pools = service.exports.map { export in
-        let ready = export.podCount {
-          $0.ready && !skipped.contains($0.address) && (takesTerminating || !$0.isTerminating)
-        }
+        let ready = export.podCount { $0.ready && (takesTerminating || !$0.isTerminating) }
         return Spillover.Pool(
           export.cluster, ready: usable.contains(export.cluster) ? ready : 0,
           capacities[export.cluster] ?? Capacity(usual: ready, steady: ready),
@@ -90,7 +84,7 @@ public struct EndpointSelection: Hashable, Sendable {
   /// Rendezvous hashing chooses a part: it stays while others come and go, and differs between importing clusters.
   public func endpoints(of cluster: String, among all: [ServiceEndpoint]) -> [ServiceEndpoint] {
     guard let share = shares.first(where: { $0.cluster == cluster }) else { return [] }
-    let ready = all.filter { $0.ready && !warming.contains($0.address) }
+    let ready = all.filter(\.ready)
     guard share.count < share.ready else { return ready }
     let seed = StableHash.of(local)
     let best = Set(

@@ -1,4 +1,4 @@
-public import Base
+internal import Base
 
 /// This cluster's knowledge of which clusters it can reach, which decides the endpoints that it uses.
 public struct Reachability: Hashable, Sendable {
@@ -69,12 +69,9 @@ public struct Capacity: Hashable, Sendable {
   public var usual: Int
   /// The number of endpoints that have stayed ready.
   public var steady: Int
-  /// Endpoints so new that the access filters of nodes may not know them.
-  public var warming: Set<IPAddress>
 
-  public init(usual: Int, steady: Int, warming: Set<IPAddress> = []) {
+  public init(usual: Int, steady: Int) {
     self.usual = usual
     self.steady = steady
-    self.warming = warming
   }
 }

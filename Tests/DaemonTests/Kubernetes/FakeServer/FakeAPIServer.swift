@@ -36,7 +36,7 @@ final class FakeAPIServer: Sendable {
     .namespaces, .nodes, .services, .endpointSlices, .serviceExports, .serviceImports, .leases,
     .secrets, .configMaps, .events, .slices, .clusterPeers, .signedChangesets, .networkPolicies,
     .clusterProperties, .pods, .nodeNetworks, .deployments, .podDisruptionBudgets, .sliceGateways,
-    .resourceQuotas, .limitRanges, .clusterProfiles,
+    .resourceQuotas, .limitRanges, .clusterProfiles, .nodeTables,
   ]
 
   /// Where it listens, or did before it stopped.

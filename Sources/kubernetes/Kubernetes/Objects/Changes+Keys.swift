@@ -1,9 +1,10 @@
-internal import Base
-internal import Kubernetes
+public import Base
 
 extension Changes<ObjectID> {
   /// Returns the keys of the changed objects of one type, or `everything` if all may have changed.
-  func keys(of type: ResourceType, or everything: @autoclosure () -> [ObjectKey]) -> [ObjectKey] {
+  public func keys(of type: ResourceType, or everything: @autoclosure () -> [ObjectKey])
+    -> [ObjectKey]
+  {
     guard case .only(let ids) = self else { return everything() }
     return ids.filter { $0.type == type }.map(\.key)
   }

@@ -1,10 +1,11 @@
 import Base
 import Kubernetes
+import NodeObjects
 import Testing
 
-@testable import Feeds
+@testable import Nodes
 
-@Suite(.adapter) struct DiversionConsentTests {
+@Suite struct DiversionConsentTests {
   private static let services = [
     ("shop/web", "10.96.0.20"), ("default/kubernetes", "10.96.0.1"),
     ("kube-system/kube-dns", "10.96.0.10"), ("other/db", "10.96.0.30"), ("pay/api", "10.96.0.40"),
@@ -31,11 +32,13 @@ import Testing
       object.json["metadata"]?["annotations"] = annotation.map { ["starling.dev/span": $0] }
       objects.put(object, .services)
     }
-    var diversion: JSON = ["service": .string(service), "clusterIP": .string("\(address):80")]
+    var diversion: JSON = [
+      "service": .string(service), "clusterIP": .string("\(address):80"), "transport": "TCP",
+      "permille": 0,
+    ]
     diversion["local"] = local
-    let document: JSON = ["slices": [["name": "blue", "diversions": [diversion]]]]
-    let checked = DiversionConsent.checked(document, against: objects)
-    return checked["slices"]?.array?.first?["diversions"] == [diversion]
+    return (try? NodeDiversion(diversion)).map { DiversionConsent.allows($0, in: "blue", objects) }
+      == true
   }
 
   @Test func onlyServicesOfTheSliceAreDiverted() {

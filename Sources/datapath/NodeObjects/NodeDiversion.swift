@@ -1,0 +1,87 @@
+public import Base
+public import Slices
+
+/// A port of a ClusterIP whose new connections the node places itself, before kube-proxy does.
+///
+/// kube-proxy divides them evenly among a Service's own Pods and its borrowed endpoints. That cannot drain the own Pods,
+/// and it sends callers from outside of the slice to addresses that they may not use.
+public struct NodeDiversion: Hashable, Sendable {
+  /// The Service whose address it is. A feed passes on no diversion without one.
+  public var service: ServiceName?
+  public var clusterIP: IPEndpoint
+  public var transport: TransportProtocol
+  /// The share of the slice's callers that goes to `targets`. kube-proxy places the rest.
+  public var permille: Int
+  /// Whether all connections of a client go to one endpoint.
+  public var isSticky: Bool
+  /// The borrowed endpoints.
+  public var targets: [IPEndpoint]
+  /// The Service's own endpoints, for all other callers.
+  public var local: [IPEndpoint]
+
+  /// The most diversions of a slice on a node.
+  public static let limit = 1_024
+  /// The most `targets` of one on a node, and the most in `local`.
+  public static let endpointLimit = 64
+
+  public init(
+    service: ServiceName?, clusterIP: IPEndpoint, transport: TransportProtocol, permille: Int,
+    isSticky: Bool, targets: [IPEndpoint], local: [IPEndpoint]
+  ) {
+    self.service = service
+    self.clusterIP = clusterIP
+    self.transport = transport
+    self.permille = permille
+    self.isSticky = isSticky
+    self.targets = targets
+    self.local = local
+  }
+
+  /// Returns the length of a node's lists, if `count` diversions share `room` endpoints.
+  public static func listLength(count: Int, room: Int) -> Int {
+    min(endpointLimit, room / (2 * max(1, min(count, limit))))
+  }
+
+  /// Returns it with lists of at most `most` endpoints. Each node takes others of a long list, so that all get traffic.
+  public func sample(_ most: Int, for node: String) -> NodeDiversion {
+    func sample(_ all: [IPEndpoint]) -> [IPEndpoint] {
+      guard all.count > most else { return all }
+      let ranked = all.map { (StableHash.of("\(node) \($0)"), $0) }.sorted { $0 < $1 }
+      return ranked.prefix(most).map(\.1).sorted()
+    }
+    var out = self
+    (out.targets, out.local) = (sample(targets), sample(local))
+    return out
+  }
+
+  public var json: JSON {
+    .object([
+      "service": service.map(JSON.text), "clusterIP": .text(clusterIP),
+      "transport": .string(transport.rawValue), "permille": .integer(Int64(permille)),
+      "sticky": isSticky ? true : nil, "targets": JSON.list(targets).unlessEmpty,
+      "local": JSON.list(local).unlessEmpty,
+    ])
+  }
+
+  public init(_ json: JSON) throws(FieldProblem) {
+    guard let clusterIP = Self.endpoint(json["clusterIP"]),
+      let transport = json["transport"]?.string.flatMap(TransportProtocol.init),
+      let permille = json["permille"]?.integer, (0...1_000).contains(permille),
+      let targets = Self.endpoints(json["targets"], clusterIP.address.family),
+      let local = Self.endpoints(json["local"], clusterIP.address.family)
+    else { throw FieldProblem("diversions: one is not valid") }
+    self.init(
+      service: json.service, clusterIP: clusterIP, transport: transport, permille: Int(permille),
+      isSticky: json["sticky"] == true, targets: targets, local: local)
+  }
+
+  private static func endpoint(_ json: JSON?) -> IPEndpoint? {
+    json?.string.flatMap { IPEndpoint($0) }.flatMap { $0.port > 0 ? $0 : nil }
+  }
+
+  private static func endpoints(_ json: JSON?, _ family: IPAddress.Family) -> [IPEndpoint]? {
+    let items = json?.array ?? []
+    let all = items.compactMap(endpoint).filter { $0.address.family == family }
+    return all.count == items.count ? all : nil
+  }
+}

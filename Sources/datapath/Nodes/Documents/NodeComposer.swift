@@ -1,0 +1,306 @@
+public import Base
+public import Kubernetes
+public import NodeObjects
+internal import Slices
+
+/// Works out the document of one node, or one gateway, from the cluster's objects.
+///
+/// A node needs its own NodeNetwork and the NodeTables. It decodes and writes only what has changed. While anything is
+/// missing it gives no document, so the agent keeps its last one.
+public struct NodeComposer: Sendable {
+  /// The node or gateway that the document describes.
+  public enum Subject: Hashable, Sendable {
+    case node(String)
+    /// The gateway with this address of its own.
+    case gateway(IPAddress)
+  }
+
+  /// A document.
+  public struct Composition: Sendable {
+    public var bytes: [UInt8]
+    /// The generation of the subject's own NodeNetwork that the document has; `nil` if it has none.
+    public var generation: Int64?
+    /// The names of its slices.
+    public var slices: [String]
+  }
+
+  private struct Place: Hashable, Sendable {
+    var address: IPEndpoint
+    var transport: TransportProtocol
+  }
+
+  private struct Filtered: Equatable, Sendable {
+    var remotes: [RemoteEndpoint]
+    var rules: String
+    var groups: Set<String>
+  }
+
+  private struct Diverted: Equatable, Sendable {
+    var diversion: NodeDiversion
+    var slice: String
+    var most: Int
+  }
+
+  /// The endpoints of a slice's diversions together. Each is a rule in the kernel.
+  private static let diversionRoom = 32_768
+  /// The bytes of a slice's destinations, if each shard has its own.
+  private static let destinationRoom = 4 << 20
+
+  public let subject: Subject
+  public private(set) var neighbourhood: Neighbourhood
+  /// The watches that the next document needs beside `watched`.
+  public private(set) var furtherWatches: [WatchConfiguration] = []
+  /// Whether the routes come from the NodeTables. A watch of `neighbours` should end then.
+  public private(set) var usesTables = false
+  /// The slices whose NodeTables are incomplete, or do not go with the node's NodeNetwork yet.
+  public private(set) var awaited: [String] = []
+  /// The number of the cluster's nodes, as of the last document.
+  public private(set) var nodeCount = 0
+  /// The name of the subject's own NodeNetwork, if it may have one.
+  private let network: String?
+  private let checksConsent: Bool
+  private var tables = NodeTables()
+  /// The last spec of the node that agreed with the tables.
+  private var accepted: (spec: NodeNetworkSpec, generation: Int64)?
+  private var nodes = Memo<IPAddress, Neighbour, [UInt8]>()
+  private var outbound = Memo<String, Filtered, [UInt8]>()
+  private var diversions = Memo<Place, Diverted, (NodeDiversion, [UInt8])?>()
+
+  /// Creates a composer that has seen no object.
+  ///
+  /// - Parameters:
+  ///   - name: of a gateway. Without node agents it has a NodeNetwork of that name.
+  ///   - checksConsent: false if the cluster's Services and Namespaces cannot be known.
+  public init(_ subject: Subject, name: String? = nil, checksConsent: Bool = true) {
+    self.subject = subject
+    self.checksConsent = checksConsent
+    if case .node(let node) = subject {
+      (network, neighbourhood) = (node, Neighbourhood(.neighbours))
+    } else {
+      (network, neighbourhood) = (name, Neighbourhood(.nodeNetworks))
+    }
+  }
+
+  /// The subject's own NodeNetwork.
+  public var ownObject: ObjectID? { network.map { ObjectID(.nodeNetworks, ObjectKey(name: $0)) } }
+
+  /// The watches that it always needs.
+  public var watched: [WatchConfiguration] {
+    var own = Self.watch(.nodeNetworks)
+    guard case .node(let name) = subject else { return [own] }
+    own.fieldSelector = "metadata.name=\(name)"
+    var tables = WatchConfiguration(.nodeTables)
+    (tables.isOptional, tables.mayBeForbidden, tables.keeps) = (true, true, [["spec"]])
+    tables.pageSize = 100
+    return [own, tables]
+  }
+
+  private static func watch(_ type: ResourceType) -> WatchConfiguration {
+    var configuration = WatchConfiguration(type)
+    configuration.isOptional = true
+    configuration.keeps = [["spec"]]
+    if type == .nodeNetworks { configuration.keeps += [["metadata", "generation"], ["status"]] }
+    configuration.limits = ObjectStore.Limits(objects: Neighbourhood.limit, bytes: 256 << 20)
+    configuration.pageSize = 100
+    return configuration
+  }
+
+  /// Whether the feed could do without the copied fields of its NodeNetwork.
+  public static func canReadTables(_ objects: ClusterObjects) -> Bool {
+    objects.isServed(.nodeTables) && objects.isComplete(.nodeTables)
+  }
+
+  /// Returns the document; `nil` while an object or a watch is missing.
+  ///
+  /// - Parameters:
+  ///   - changed: the objects that changed since the last call; `.all` if a watch has begun or ended.
+  ///   - ranges: see `NodeDocument.clusterRanges`.
+  public mutating func compose(
+    _ objects: ClusterObjects, changed: Changes<ObjectID>, ranges: [IPPrefix] = []
+  ) throws(FieldProblem) -> Composition? {
+    tables.update(objects, changed: changed)
+    neighbourhood.update(objects, changed: changed)
+    forgetConsent(changed)
+    furtherWatches = []
+    guard objects.isServed(.nodeNetworks) else {
+      throw FieldProblem("the API server does not serve nodenetworks.starling.dev")
+    }
+    guard objects.isComplete(.nodeNetworks), objects[.neighbours]?.isTruncated != true else {
+      throw FieldProblem("there are more than \(Neighbourhood.limit) nodes")
+    }
+    defer {
+      nodes.endRound()
+      outbound.endRound()
+      diversions.endRound()
+    }
+    guard case .gateway(let address) = subject else { return try node(objects, ranges) }
+    guard let spec = neighbourhood.gateway(address) else { return nil }
+    let parts = spec.slices.map { gatewayPart($0, of: spec) }
+    let generation = ownObject.flatMap { objects[$0] }?.generation
+    return try composition(.gateway, spec, parts, ranges: ranges, generation: generation)
+  }
+
+  private mutating func forgetConsent(_ changed: Changes<ObjectID>) {
+    guard changed.contains(where: { $0.type == .services || $0.type == .namespaces }) else {
+      return
+    }
+    diversions.forget { input in
+      guard let name = input.diversion.service else { return false }
+      let key = ObjectKey(namespace: name.namespace, name: name.name)
+      return changed.contains(ObjectID(.services, key))
+        || changed.contains(ObjectID(.namespaces, ObjectKey(name: name.namespace)))
+    }
+  }
+
+  // MARK: A node
+
+  private mutating func node(_ objects: ClusterObjects, _ ranges: [IPPrefix]) throws(FieldProblem)
+    -> Composition?
+  {
+    guard let own = ownObject.flatMap({ objects[$0] }) else { return nil }
+    let latest = try NodeNetworkSpec(own.spec)
+    usesTables = latest.table != nil && Self.canReadTables(objects)
+    guard usesTables || latest.table != .shared else {
+      throw FieldProblem("cannot read nodetables.starling.dev")
+    }
+    var covers: [String: [TableShard]] = [:]
+    for name in Set((latest.slices + (accepted?.spec.slices ?? [])).map(\.name)) where usesTables {
+      covers[name] = tables.cover(of: name)
+    }
+    awaited = latest.slices.filter { usesTables && !agrees($0, with: covers[$0.name]) }.map(\.name)
+    if awaited.isEmpty { accepted = (latest, own.generation) }
+    if !usesTables { furtherWatches = [Self.watch(.neighbours)] }
+    guard let (spec, generation) = accepted, usesTables || objects[.neighbours] != nil else {
+      return nil
+    }
+    var parts: [WrittenPart] = []
+    for slice in spec.slices {
+      guard let part = nodePart(slice, of: spec, covers[slice.name], objects) else { return nil }
+      parts.append(part)
+    }
+    return try composition(.node, spec, parts, ranges: ranges, generation: generation)
+  }
+
+  private func agrees(_ part: SlicePart, with cover: [TableShard]?) -> Bool {
+    cover?.allSatisfy { $0.revision == part.revision } == true
+      && part.rules.map { tables.rules[$0] != nil } != false
+  }
+
+  private mutating func nodePart(
+    _ part: SlicePart, of spec: NodeNetworkSpec, _ cover: [TableShard]?, _ objects: ClusterObjects
+  ) -> WrittenPart? {
+    guard cover != nil || !usesTables else { return nil }
+    let shared = spec.table == .shared ? cover ?? [] : []
+    var out = WrittenPart(part: part)
+    add(cover?.flatMap(\.nodes) ?? neighbourhood.nodes(beside: part), to: &out, at: spec.underlay)
+    if let name = part.rules, let groups = part.access?.callingGroups, spec.table == .shared {
+      guard let rules = tables.rules[name] else { return nil }
+      out.part.access?.outbound += rules.rules.openDestinations(for: groups)
+      out.outbound = destinations(in: shared, rules, for: groups)
+    }
+    let all = part.diversions + shared.flatMap(\.diversions)
+    if !all.isEmpty, checksConsent {
+      furtherWatches += DiversionConsent.watched
+      guard DiversionConsent.watched.allSatisfy({ objects[$0.type] != nil }) else { return nil }
+    }
+    add(all, to: &out, objects)
+    return out
+  }
+
+  /// Returns one text for each shard, so that a change touches only one. Each repeats its permits, so if that makes them too
+  /// long, it returns one text for all.
+  private mutating func destinations(
+    in shards: [TableShard], _ rules: TableRules, for groups: Set<String>
+  )
+    -> [[UInt8]]
+  {
+    func text(_ name: String, _ remotes: [RemoteEndpoint]) -> [UInt8] {
+      outbound.output(for: name, Filtered(remotes: remotes, rules: rules.name, groups: groups)) {
+        let found = rules.rules.destinations(among: remotes, for: groups)
+        return Array(found.map(\.json.bytes).joined(separator: [UInt8(ascii: ",")]))
+      }
+    }
+    var (texts, size) = ([[UInt8]](), 0)
+    for shard in shards {
+      texts.append(text(TableShard.name(shard.number, of: shard.slice), shard.remotes))
+      size += texts[texts.count - 1].count
+      if size > Self.destinationRoom { return [text(shard.slice, shards.flatMap(\.remotes))] }
+    }
+    return texts
+  }
+
+  private mutating func add(
+    _ all: [NodeDiversion], to out: inout WrittenPart, _ objects: ClusterObjects
+  ) {
+    let most = NodeDiversion.listLength(count: all.count, room: Self.diversionRoom)
+    let taken =
+      all.count <= NodeDiversion.limit
+      ? all[...] : all.sorted { $0.clusterIP < $1.clusterIP }.prefix(NodeDiversion.limit)
+    out.part.diversions = []
+    for diversion in taken {
+      let place = Place(address: diversion.clusterIP, transport: diversion.transport)
+      let input = Diverted(diversion: diversion, slice: out.part.name, most: most)
+      let found = diversions.output(for: place, input) { [checksConsent, network] in
+        guard !checksConsent || DiversionConsent.allows(diversion, in: input.slice, objects) else {
+          return nil
+        }
+        let sample = diversion.sample(most, for: network ?? "")
+        return (sample, sample.json.bytes)
+      }
+      guard let (sample, text) = found else { continue }
+      out.part.diversions.append(sample)
+      out.diversions.append(text)
+    }
+  }
+
+  // MARK: A gateway
+
+  private mutating func gatewayPart(_ part: SlicePart, of spec: NodeNetworkSpec) -> WrittenPart {
+    var others = neighbourhood.nodes(beside: part)
+    // Every gateway that translates serves all endpoints, so none lies behind another.
+    for index in others.indices where spec.gateway != nil { others[index].behind = [] }
+    var out = WrittenPart(part: part)
+    out.part.gateways = []
+    // A flow from elsewhere takes any gateway, also one that is meant for another of them.
+    let siblings = part.gateways.map { Neighbour(address: $0.address, underlay: $0.underlay) }
+    add(others + siblings, to: &out, at: spec.underlay)
+    return out
+  }
+
+  // MARK: Both
+
+  /// Adds those that this one can reach.
+  private mutating func add(_ all: [Neighbour], to out: inout WrittenPart, at underlay: IPAddress) {
+    let (block, twin) = (out.part.block, out.part.ipv6Cidr?.embedding(out.part.block))
+    let others = all.filter {
+      $0.underlay != underlay && $0.underlay.family == underlay.family && block.contains($0.address)
+    }
+    for var node in others.withSingleClaims(besides: out.part.endpoints.map(\.address)) {
+      // The shards of a slice that has got another block arrive one by one.
+      if !node.behind.allSatisfy({ block.contains($0) || twin?.contains($0) == true }) {
+        node.behind = []
+      }
+      out.part.nodes.append(node)
+      out.nodes.append(nodes.output(for: node.address, node) { [node] in node.json.bytes })
+    }
+  }
+
+  private mutating func composition(
+    _ role: NodeDocument.Role, _ spec: NodeNetworkSpec, _ parts: [WrittenPart], ranges: [IPPrefix],
+    generation: Int64?
+  ) throws(FieldProblem) -> Composition {
+    // What an agent would refuse is not given to it.
+    let document = try NodeDocument(
+      role: role, translates: role == .gateway && spec.gateway != nil, underlay: spec.underlay,
+      clusterRanges: ranges, parts: parts.map(\.part))
+    nodeCount = max(neighbourhood.count, (parts.map(\.nodes.count).max() ?? 0) + 1)
+    let head = JSON.object([
+      "role": .string(role.rawValue), "translates": document.translates ? true : nil,
+      "underlay": .string("\(spec.underlay)"),
+      "clusterRanges": ranges.isEmpty ? nil : .array(ranges.map { .string("\($0)") }),
+    ])
+    return Composition(
+      bytes: WrittenPart.document(head, parts), generation: generation,
+      slices: parts.map(\.part.name))
+  }
+}

@@ -1,0 +1,60 @@
+internal import Base
+internal import Kubernetes
+internal import NodeObjects
+internal import Slices
+
+/// The NodeNetworks as the API server has them, decoded once for each change.
+struct WrittenNetworks: Sendable {
+  /// The parts, keyed by the object's name.
+  private(set) var parts: [String: [SlicePart]] = [:]
+  /// How many parts name each slice, and each `TableRules`.
+  private var references: [String: Int] = [:]
+  /// The objects whose agent has left slices out.
+  private var failing: Set<String> = []
+
+  subscript(place: String, slice: String) -> SlicePart? { parts[place]?.first { $0.name == slice } }
+
+  /// Returns true if a NodeNetwork names this slice, or these rules.
+  func refers(to name: String) -> Bool { references[name] != nil }
+
+  /// Reads the objects that changed, and returns true if the address of a node has.
+  mutating func update(_ objects: ClusterObjects, changed: Changes<ObjectID>) -> Bool {
+    if changed == .all { self = WrittenNetworks() }
+    var hasMoved = changed == .all
+    for key in changed.keys(of: .nodeNetworks, or: objects[.nodeNetworks]?.keys ?? []) {
+      let network = objects.get(K8s.NodeNetwork.self, key)
+      let new = network?.slices
+      let old = exchange(&parts[key.name], with: new)
+      count(old ?? [], by: -1)
+      count(new ?? [], by: 1)
+      if Self.addresses(in: old) != Self.addresses(in: new) { hasMoved = true }
+      if network?.acknowledgement.unserved.isEmpty == false {
+        failing.insert(key.name)
+      } else {
+        failing.remove(key.name)
+      }
+    }
+    return hasMoved
+  }
+
+  private mutating func count(_ parts: [SlicePart], by step: Int) {
+    for name in parts.map(\.name) + parts.compactMap(\.rules) {
+      let count = references[name, default: 0] + step
+      references[name] = count == 0 ? nil : count
+    }
+  }
+
+  /// Returns the slice addresses of these places.
+  func addresses(of places: [String]) -> NodeAddresses.Present {
+    places.reduce(into: [:]) { $0[$1] = Self.addresses(in: parts[$1]) }
+  }
+
+  private static func addresses(in parts: [SlicePart]?) -> [String: IPAddress] {
+    (parts ?? []).reduce(into: [:]) { $0[$1.name] = $1.nodeAddress }
+  }
+
+  /// See `NodeAcknowledgement.unserved(among:in:)`.
+  func unserved(in objects: ClusterObjects) -> [String: String] {
+    NodeAcknowledgement.unserved(among: failing, in: objects)
+  }
+}

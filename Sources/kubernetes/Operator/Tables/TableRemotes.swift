@@ -1,0 +1,65 @@
+internal import Base
+internal import Slices
+
+/// The endpoints of other clusters in one slice's table. If not all fit, the largest exporters get equal shares, so that
+/// none can push another out.
+struct TableRemotes: Sendable {
+  /// The size of all, in bytes of JSON. Every feed keeps them in memory.
+  static let limit = 6_000_000
+
+  /// The exporters with endpoints that did not fit, ascending.
+  private(set) var truncated: [String] = []
+  /// The endpoints, keyed by service, then by exporter.
+  private var wanted: [ServiceName: [String: [RemoteEndpoint]]] = [:]
+  /// The size of each exporter's.
+  private var sizes: [String: Int] = [:]
+
+  var services: [ServiceName] { Array(wanted.keys) }
+
+  /// Replaces the endpoints of some services.
+  ///
+  /// - Returns: the endpoints for the table, of each service for which they may have changed.
+  mutating func update(_ changes: [ServiceName: [String: [RemoteEndpoint]]]) -> [ServiceName:
+    [RemoteEndpoint]]
+  {
+    for (service, exporters) in changes {
+      let old = exchange(&wanted[service], with: exporters.isEmpty ? nil : exporters) ?? [:]
+      for (sign, all) in [(-1, old), (1, exporters)] {
+        for (cluster, remotes) in all {
+          let size = sizes[cluster, default: 0] + sign * remotes.reduce(0) { $0 + Self.size($1) }
+          sizes[cluster] = size == 0 ? nil : size
+        }
+      }
+    }
+    var out = changes.mapValues { Array($0.values.joined()) }
+    let share = share
+    guard !changes.isEmpty, share < .max || !truncated.isEmpty else { return out }
+    truncated = sizes.filter { $0.value > share }.keys.sorted()
+    var used: [String: Int] = [:]
+    for (service, exporters) in wanted.sorted(by: { $0.key < $1.key }) {
+      out[service] = exporters.flatMap { cluster, remotes in
+        remotes.filter { remote in
+          used[cluster, default: 0] += Self.size(remote)
+          return used[cluster, default: 0] <= share
+        }
+      }
+    }
+    return out
+  }
+
+  /// The limit of one exporter; `max` if all fit.
+  private var share: Int {
+    var room = Self.limit
+    for (index, size) in sizes.values.sorted().enumerated() {
+      let share = room / (sizes.count - index)
+      guard size <= share else { return share }
+      room -= size
+    }
+    return .max
+  }
+
+  private static func size(_ remote: RemoteEndpoint) -> Int {
+    (remote.address.family == .v4 ? 55 : 80) + remote.service.namespace.utf8.count
+      + remote.service.name.utf8.count + 50 * remote.ports.count
+  }
+}

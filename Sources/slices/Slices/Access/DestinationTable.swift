@@ -1,0 +1,79 @@
+internal import Base
+
+/// Collects the destinations of one direction.
+struct DestinationTable {
+  typealias Permit = AccessFilter.Permit
+  typealias Destination = AccessFilter.Destination
+
+  private struct Kind: Hashable {
+    var service: ServiceName
+    var ports: [ServicePort]
+  }
+
+  private let rules: [String: [AccessRule]]
+  private let permit: (AccessRule) -> Permit
+  private(set) var destinations: [Destination] = []
+  private(set) var bytes = 0
+  /// Indices into `destinations`; `nil` for endpoints that no rule opens.
+  private var byKind: [Kind: Int?] = [:]
+  private var byPermits: [[Permit]: Int] = [:]
+
+  /// A rule for every port of every service needs no addresses.
+  init(_ rules: [String: [AccessRule]], _ permit: @escaping (AccessRule) -> Permit) {
+    let open = (rules["*"] ?? []).filter(\.ports.isEmpty)
+    if !open.isEmpty { destinations = [Destination(addresses: nil, permits: open.map(permit))] }
+    self.rules = rules.mapValues { $0.filter { $0.service != "*" || !$0.ports.isEmpty } }
+    self.permit = permit
+  }
+
+  /// - Returns: whether it fitted within `limit` bytes.
+  mutating func add(
+    _ address: IPAddress, of service: ServiceName, _ ports: [ServicePort], limit: Int
+  ) -> Bool {
+    let kind = Kind(service: service, ports: ports)
+    if byKind[kind] == nil {
+      // Work counts as size, also if no permit comes of it.
+      let matching = ServicePattern.all(matching: service).flatMap { rules[$0] ?? [] }
+      bytes += matching.reduce(0) { $0 + 1 + $1.ports.count * ports.count } / 8
+      guard bytes <= limit else { return false }
+      let permits = permits(matching, kind)
+      if !permits.isEmpty, byPermits[permits] == nil {
+        let size = permits.reduce(30) {
+          $0 + 55 + $1.rule.utf8.count + ($1.group?.utf8.count ?? 0)
+        }
+        guard bytes + size <= limit else { return false }
+        bytes += size
+        byPermits[permits] = destinations.count
+        destinations.append(Destination(addresses: [], permits: permits))
+      }
+      byKind[kind] = .some(byPermits[permits])
+    }
+    guard let index = byKind[kind] ?? nil else { return true }
+    bytes += address.family == .v4 ? 18 : 42
+    destinations[index].addresses?.append(address)
+    return bytes <= limit
+  }
+
+  private func permits(_ rules: [AccessRule], _ kind: Kind) -> [Permit] {
+    rules.flatMap { rule in
+      var permit = permit(rule)
+      guard !rule.ports.isEmpty else { return [permit] }
+      return rule.ports.flatMap { $0.dialled(among: kind.ports) }.map {
+        permit.port = $0
+        return permit
+      }
+    }
+  }
+}
+
+extension PolicyPort {
+  /// Clients dial a Service's port or the endpoint's own. The latter leads elsewhere if the Service has that number too.
+  fileprivate func dialled(among ports: [ServicePort]) -> [PolicyPort] {
+    let alike = ports.filter { $0.transport == transport }
+    guard let target = alike.first(where: { $0.port == port })?.targetPort else {
+      return ports.isEmpty ? [self] : []
+    }
+    let isOwn = target != port && !alike.contains { $0.port == target && $0.targetPort != target }
+    return [self] + (isOwn ? [PolicyPort(port: Int(target), transport: transport)] : [])
+  }
+}

@@ -1,0 +1,101 @@
+# What all nodes have to know of the slices, in small shards. Written by the peer alone, read by the feeds of all nodes.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: nodetables.starling.dev
+  labels: {app.kubernetes.io/name: starling, app.kubernetes.io/component: crd}
+spec:
+  group: starling.dev
+  scope: Cluster
+  names: {plural: nodetables, singular: nodetable, kind: NodeTable, listKind: NodeTableList}
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      additionalPrinterColumns:
+        - {name: Slice, type: string, jsonPath: .spec.slice}
+        - {name: Revision, type: string, jsonPath: .spec.revision}
+        - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+      schema:
+        openAPIV3Schema:
+          description: NodeTable has one shard of a slice's routes, remote endpoints and diversions, or else the slice's access rules.
+          type: object
+          required: [spec]
+          properties:
+            apiVersion: {type: string}
+            kind: {type: string}
+            metadata: {type: object}
+            spec:
+              type: object
+              required: [slice]
+              x-kubernetes-map-type: atomic
+              properties:
+                slice: {type: string, maxLength: 63}
+                shard: {description: Shard 1 has everything. The shards 2n and 2n + 1 replace shard n., type: integer, format: int64, minimum: 1, maximum: 16777215}
+                revision: {description: Changes with the settings of the slice., type: string, maxLength: 64}
+                nodes:
+                  type: array
+                  maxItems: 65536
+                  items:
+                    type: object
+                    required: [address, underlay]
+                    properties:
+                      address: {description: Address of the node in the slice., type: string, maxLength: 64}
+                      underlay: {description: Address of the node for VXLAN packets., type: string, maxLength: 64}
+                      behind: {description: Ranges that the node serves., type: array, maxItems: 65536, items: {type: string, maxLength: 64}}
+                remotes:
+                  description: Endpoints of other clusters, for access filters.
+                  type: array
+                  maxItems: 65536
+                  items:
+                    type: object
+                    required: [address, service]
+                    properties:
+                      address: {type: string, maxLength: 64}
+                      service: {description: The Service as namespace/name., type: string, maxLength: 320}
+                      ports:
+                        description: Absent if the endpoint has every port.
+                        type: array
+                        maxItems: 256
+                        items:
+                          type: object
+                          required: [transport, port]
+                          properties:
+                            transport: {type: string, enum: [TCP, UDP, SCTP]}
+                            port: {description: Port of the endpoint., type: integer, format: int64, minimum: 1, maximum: 65535}
+                            servicePort: {description: Port of the Service; absent if it equals the endpoint's., type: integer, format: int64, minimum: 1, maximum: 65535}
+                diversions:
+                  description: Ports of ClusterIPs whose new connections nodes place before kube-proxy.
+                  type: array
+                  maxItems: 65536
+                  items:
+                    type: object
+                    required: [service, clusterIP, transport, permille]
+                    properties:
+                      service: {description: The Service as namespace/name., type: string, maxLength: 320}
+                      clusterIP: {description: Its address and port., type: string, maxLength: 72}
+                      transport: {type: string, enum: [TCP, UDP, SCTP]}
+                      permille: {description: Share of the slice's callers that goes to the targets., type: integer, format: int64, minimum: 0, maximum: 1000}
+                      sticky: {description: All connections of a client go to one endpoint., type: boolean}
+                      targets: {description: "Endpoints in other clusters, as address:port.", type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
+                      local: {description: "The Service's own endpoints, for callers outside of the slice.", type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
+                rules:
+                  description: The access rules for calls to other clusters.
+                  type: array
+                  maxItems: 2000
+                  items:
+                    type: object
+                    required: [name, service]
+                    properties:
+                      name: {type: string, maxLength: 63}
+                      group: {description: "The callers: a namespace, or a Service as namespace/name. Absent for all.", type: string, maxLength: 320}
+                      service: {description: "The called services: namespace/name, namespace/* or *.", type: string, maxLength: 320}
+                      ports:
+                        type: array
+                        maxItems: 256
+                        items:
+                          type: object
+                          required: [port, protocol]
+                          properties:
+                            port: {type: integer, format: int64, minimum: 1, maximum: 65535}
+                            protocol: {type: string, enum: [TCP, UDP, SCTP]}
