@@ -14,7 +14,7 @@ import pytest
 
 from lab import advice, built_images, edits, installed
 from lab.clusters import binaries, eventually
-from lab.installed import HOME
+from lab.installed import HOME, NAMESPACE
 from lab.kube.traits import Traits
 from lab.workloads import PEERS, Workloads
 
@@ -29,6 +29,24 @@ OLD = [pathlib.Path(folder) for folder in os.environ.get("STARLING_OLD_BIN", "")
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(not OLD, reason="STARLING_OLD_BIN is not set: there are no older programs to upgrade")]
+
+
+def filter_and_divert(old, contexts):
+    """Gives the nodes an access filter and diversions, and returns the ordinary name of the diverted Service."""
+    for context in contexts:
+        installed.apply(context, [
+            ("v1", "Service", {"name": "both"}, {
+                "selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8080}]}),
+            ("multicluster.x-k8s.io/v1beta1", "ServiceExport", {"name": "both"}, {})])
+    manifest = json.loads(subprocess.check_output([old / "starling", "get", "slice", "default", "-o", "json"]))
+    manifest["spec"] |= {
+        "dns": {"ordinaryNames": True},
+        "traffic": {"policies": [{"services": [f"{NAMESPACE}/both"], "weights": dict.fromkeys(contexts, 50)}]},
+        "access": {"rules": [{"name": "load", "from": {"cluster": "*", "namespace": NAMESPACE},
+                              "to": {"service": f"{NAMESPACE}/*"}}]}}
+    subprocess.run([old / "starling", "apply", "-f", "-", "--yes", "--wait"],
+                   input=json.dumps(manifest), text=True, check=True)
+    return f"both.{NAMESPACE}.svc.cluster.local."
 
 
 @pytest.mark.parametrize("old", OLD or [None], ids=lambda folder: folder and folder.name)
@@ -70,12 +88,23 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
     assert has_plugin() == (older_peers == 1)
     assert f"starling upgrade --context {bare[0]}" in advice.starling("install", *both, status=1)
 
+    diverted = [filter_and_divert(old, bare)] if older_peers == 2 else []
+
+    def shared_facts():
+        """Returns where the NodeNetworks take them from, once the node diverts."""
+        networks = json.loads(eu.kubectl("get", "nodenetworks", "-o", "json"))["items"]
+        uses = {one["spec"].get("table") for one in networks}
+        return "starling-divert" in node.run("nft", "list", "tables") and uses
+    if diverted:
+        eventually(lambda: shared_facts() == {None}, 60, "the older agent diverts", 1)
+
     for step, peers, runs in (([], 2, newer), (["--rollback"], older_peers, older), ([], 2, newer)):
         # A release with one peer has no standby name server of its own.
-        with installed.Load(bare, f"to {runs}") if older_peers == 2 else contextlib.nullcontext() as load:
+        with installed.Load(bare, f"to {runs}", *diverted) if older_peers == 2 else contextlib.nullcontext() as load:
             assert installed.starling("upgrade", "--context", bare[0], *step) == 0
         if load:
             load.assert_no_loss()
+            eventually(lambda step=step: shared_facts() == {None if step else "Shared"}, 60, "the node diverts", 1)
         assert edits.read(bare[0]) == edited
         installed.deploy(bare)
         assert len(Workloads(eu).pods(PEERS)) == len(Workloads(eu).ready(PEERS)) == peers

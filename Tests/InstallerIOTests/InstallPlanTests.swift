@@ -278,6 +278,48 @@ import Testing
     #expect(!afterFirstWait.isEmpty && !afterFirstWait.contains { $0.hasPrefix("change") })
   }
 
+  @Test func aRollbackToOlderAgentsFirstAsksForCopies() throws {
+    var cluster = try Self.installed()
+    try cluster.run(cluster.upgradePlan())
+    #expect(try !cluster.rollbackPlan().steps.contains(.awaitNodeCopies))
+
+    var older = try #require(cluster.survey.facts.saved)
+    for index in older.objects.indices {
+      older.objects[index].object.json["spec"]?["template"]?["metadata"]?["labels"]?[
+        ObjectNames.readsTables] = nil
+      older.objects[index] = older.objects[index].annotated(InstallObject.baseKey, nil)
+    }
+    let steps = InstallPlan(restoring: older, from: ModelCluster.release, in: cluster.survey).steps
+    let home = ObjectID(.namespaces, ObjectKey(name: ClusterSurvey.namespace))
+    func annotation(_ value: JSON) -> InstallStep {
+      .patch(home, ["metadata": ["annotations": [ObjectNames.nodeCopies: value]]])
+    }
+    #expect(
+      steps.starts(with: [annotation("rollback"), .awaitNodeCopies])
+        && steps.last == annotation(.null))
+  }
+
+  @Test func anEditedImageIsNoCutUpgrade() throws {
+    var cluster = try Self.installed()
+    try cluster.run(cluster.upgradePlan())
+    cluster.edit(Release.names, "spec.template.spec.containers.[name=names].image", "debug")
+    #expect(cluster.upgradePlan(tag: "third").fallback?.image?.hasSuffix(":next") == true)
+  }
+
+  @Test func anEditedLabelOfTheNamespaceStopsThePlan() throws {
+    var cluster = try Self.installed()
+    let home = ObjectID(.namespaces, ObjectKey(name: ClusterSurvey.namespace))
+    cluster.edit(home, "metadata.labels.team", "network")
+    #expect(cluster.installPlan().problems.isEmpty)
+    let label = try #require(
+      cluster[home]?.labels.keys.sorted().first { $0.hasPrefix("pod-security") })
+    cluster.edit(home, FieldPath(members: "metadata", "labels", label), "restricted")
+    #expect(cluster.installPlan().problems.count == 1 && cluster.upgradePlan().problems.count == 1)
+    try cluster.run(cluster.installPlan(force: true))
+    #expect(
+      cluster[home]?.labels[label] != "restricted" && cluster[home]?.labels["team"] == "network")
+  }
+
   @Test func aTagThatNeverWorkedDoesNotStay() throws {
     var cluster = try Self.installed()
     cluster.facts.isMember = false

@@ -90,7 +90,11 @@ struct ModelCluster {
 
   /// Sets or removes a field, as `kubectl edit` does.
   mutating func edit(_ id: ObjectID, _ text: String, _ value: JSON?) {
-    guard let path = FieldPath(text), var entry = entries[id] else { return }
+    if let path = FieldPath(text) { edit(id, path, value) }
+  }
+
+  mutating func edit(_ id: ObjectID, _ path: FieldPath, _ value: JSON?) {
+    guard var entry = entries[id] else { return }
     path.set(value, in: &entry.json)
     entry.installer.removeAll { $0.isWithin(path) }
     entry.admin = entry.admin.filter { !$0.isWithin(path) } + (value == nil ? [] : [path])

@@ -62,8 +62,10 @@ public struct ClusterRepair: Sendable {
         repair.plan, in: context, then: found.addsSecondPeer ? ["start the second peer"] : [])
     }
     if !request.showsPlan { try await carryOut(found) }
-    guard repair.remaining.isEmpty else {
-      let lines = repair.remaining.map { "\(context): \($0.what)\n  \($0.fix)" }
+    let looksAgain = repair.hasFailingAgents && !request.showsPlan
+    let remaining = looksAgain ? try await examine().repair.remaining : repair.remaining
+    guard remaining.isEmpty else {
+      let lines = remaining.map { "\(context): \($0.what)\n  \($0.fix)" }
       throw AdminError(.failed, "\(lines: lines.joined(separator: "\n"))")
     }
     if repair.findings.isEmpty {

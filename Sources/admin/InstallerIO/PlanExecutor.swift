@@ -12,6 +12,7 @@ struct PlanExecutor: Sendable {
   private(set) var cleanup: ClusterCleanup
 
   private static let standbyLimit: Duration = .seconds(60)
+  private static let copyPatience: Duration = .seconds(20)
 
   /// - Parameter survey: from which the plans were made.
   init(_ client: ClusterClient, _ survey: ClusterSurvey, _ progress: InstallProgress) {
@@ -69,8 +70,27 @@ struct PlanExecutor: Sendable {
       }
     case .awaitRollout(let id): try await rollout.wait(for: id)
     case .awaitGateways: try await rollout.waitForGateways()
+    case .awaitNodeCopies: try await awaitNodeCopies()
     case .dropReverseZones: try await client.removeReverseStubDomains()
     case .remove(let part): try await cleanup.remove(part)
+    }
+  }
+
+  /// A rollback must not depend on the peers that it replaces, so this ends when they make no progress.
+  private func awaitNodeCopies() async throws {
+    var left = Int.max
+    while left > 0 {
+      let fewer = try await client.wait(Self.copyPatience) {
+        [client, left] () async throws -> Int? in
+        let count = try await client.list(.nodeNetworks).count { $0.spec["table"] == "Shared" }
+        return count < left ? count : nil
+      }
+      guard let fewer else {
+        return progress.step(
+          "\(client.context): \(left) NodeNetworks have no copies for older agents yet; the older peers will write them"
+        )
+      }
+      left = fewer
     }
   }
 

@@ -12,10 +12,13 @@ struct Rollout: Sendable {
   /// The Pods whose failure is older than the plan, which may be its cure.
   private var earlierPods: Set<String> = []
   private var detector = LossDetector(before: [])
+  /// The ready Pods that are younger than the plan.
+  private var replaced = 0
+  private var firstPods: Set<String> = []
   private let start = ContinuousClock.now
   private let watch = ObstacleWatch()
 
-  /// For each kind of workload.
+  /// For each kind of workload, and again whenever more of its Pods have been replaced.
   private static let limit: Duration = .seconds(600)
   private static let home = ClusterSurvey.namespace
 
@@ -25,7 +28,8 @@ struct Rollout: Sendable {
     images = Revision(plan.objects).images
     guard plan.steps.contains(where: \.isWait) else { return }
     let pods = try await pods()
-    if !plan.replacesRelease { earlierPods = Set(pods.map(\.uid)) }
+    firstPods = Set(pods.map(\.uid))
+    if !plan.replacesRelease { earlierPods = firstPods }
     if plan.watchesTunnels { detector = LossDetector(before: try await reports(of: pods)) }
   }
 
@@ -50,8 +54,9 @@ struct Rollout: Sendable {
     for name: String, of workload: ObjectID,
     until isDone: ([SliceGatewayReport]) async throws -> Bool
   ) async throws {
-    let end = ContinuousClock.now + Self.limit
+    var (end, most) = (ContinuousClock.now + Self.limit, 0)
     while try await !isDone(try await check(workload)) {
+      if replaced > most { (end, most) = (.now + Self.limit, replaced) }
       guard ContinuousClock.now < end else {
         let error = AdminError(
           .timedOut, "\(client.context): \(name) are not ready after \(progress.elapsed)",
@@ -69,6 +74,7 @@ struct Rollout: Sendable {
   private mutating func check(_ workload: ObjectID) async throws -> [SliceGatewayReport] {
     try await client.replaceStuckPeers()
     let pods = try await pods()
+    replaced = pods.count { $0.isReady && !firstPods.contains($0.uid) }
     for pod in pods where !earlierPods.contains(pod.uid) {
       if let reason = pod.startFailure(of: images) {
         throw AdminError(.failed, "\(client.context): the Pod \(pod.name) cannot run: \(reason)")

@@ -114,6 +114,7 @@ public struct InstallPlan: Sendable {
       case .replaceStuckPeers: ["replace peers that are outdated and not ready"]
       case .awaitRollout(let id): ["wait for \(id.title)"]
       case .awaitGateways: ["wait for the gateways"]
+      case .awaitNodeCopies: ["wait until the NodeNetworks have all that older agents need"]
       case .dropReverseZones: ["take the reverse zones out of kube-dns"]
       case .remove(let part): [part.rawValue]
       }

@@ -33,6 +33,8 @@ public enum InstallStep: Hashable, Sendable {
   /// Waits until all Pods of a workload have its template and are ready.
   case awaitRollout(ObjectID)
   case awaitGateways
+  /// Waits until the peers have put copies of the NodeTables into all NodeNetworks, if they can.
+  case awaitNodeCopies
   /// Takes reverse zones out of kube-dns.
   case dropReverseZones
   case remove(Removal)
@@ -40,7 +42,7 @@ public enum InstallStep: Hashable, Sendable {
   /// Whether the step only waits.
   public var isWait: Bool {
     switch self {
-    case .awaitRollout, .awaitGateways: true
+    case .awaitRollout, .awaitGateways, .awaitNodeCopies: true
     default: false
     }
   }

@@ -26,6 +26,8 @@ public struct Repair: Sendable {
   public private(set) var plan = InstallPlan()
   /// Whether the cluster has lost its peers' keys or its settings, so that only an install brings it back.
   public private(set) var needsInstall = false
+  /// Whether node agents fail beside the `findings`. The plan may not be their cure, so they need another look after it.
+  public private(set) var hasFailingAgents = false
 
   /// Examines a cluster.
   ///
@@ -66,7 +68,10 @@ public struct Repair: Sendable {
     }
     revivePeers(facts, health)
     // Steps may end the cause of an obstacle, and the wait after them reports one that stays.
-    guard findings.isEmpty else { return }
+    guard findings.isEmpty else {
+      hasFailingAgents = facts.agents?.isRolledOut == false && facts.nodes.allSatisfy(\.isReady)
+      return
+    }
     plan.steps.removeAll(where: \.isWait)
     remaining += problems(facts, health)
   }

@@ -83,6 +83,13 @@ public struct Revision: Hashable, Sendable {
   /// Whether its peers keep the stand-ins of ordinary names.
   var knowsStandIns: Bool { hasVariable("maySpan", in: Release.servicePolicy) }
 
+  /// Whether it has node agents whose feeds read NodeTables.
+  var readsTables: Bool {
+    objects.contains {
+      $0.object.spec.at("template", "metadata", "labels", ObjectNames.readsTables) != nil
+    }
+  }
+
   var knowsSpreads: Bool { objects.contains { $0.id.key.name == "starling-spread" } }
 
   private func hasVariable(_ name: String, in policy: String) -> Bool {

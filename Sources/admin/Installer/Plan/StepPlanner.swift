@@ -49,7 +49,9 @@ struct StepPlanner {
       plan.objects.insert(contentsOf: release.serviceTypes, at: min(1, plan.objects.count))
     }
     plan.missing = Set(plan.objects.map(\.id).filter { facts.object($0) == nil })
-    (plan.keptEdits, plan.lostEdits) = (changes.kept, changes.dropped + changes.conflicts)
+    (plan.keptEdits, plan.lostEdits) = (
+      changes.kept, changes.dropped + changes.conflicts + overwritten
+    )
     plan.problems = problems
     plan.restarts = Self.workloads.filter(changes.restarted.contains).map(\.title)
     if restartsGateways { plan.restarts.append("the gateways") }
@@ -57,14 +59,15 @@ struct StepPlanner {
     plan.watchesTunnels = isStaged && !force
     plan.replacesRelease = changesImages || [.upgrade, .rollback].contains(purpose)
     plan.fallback = isStaged && plan.replacesRelease ? previous : nil
-    plan.steps = preparations(loading: folder, &plan.notes) + objectSteps + rollout
+    plan.steps =
+      copyRequest + preparations(loading: folder, &plan.notes) + objectSteps + rollout + copyRelease
     return plan
   }
 
   private var problems: [InstallProblem] {
     var out = survey.settingsProblems
     guard !force else { return out }
-    out += changes.conflicts.map {
+    out += (changes.conflicts + overwritten).map {
       InstallProblem(
         "your edit of \($0) would be lost, because \(purpose == .install ? "this install" : "the release") may change that field",
         fix: "Give --force, and repeat your edit afterwards.")
@@ -79,6 +82,20 @@ struct StepPlanner {
           "the node \($0) is not ready",
           fix: "Its agent cannot be replaced. Repair or delete the node.")
       }
+  }
+
+  /// The edits of the namespace and the CRDs, which are applied as the release has them.
+  private var overwritten: [Edit] {
+    guard [.install, .upgrade].contains(purpose) else { return [] }
+    return changes.objects.filter { [.namespaces, .customResources].contains($0.type) }.flatMap {
+      item -> [Edit] in
+      guard let live = facts.object(item.id)?.object else { return [] }
+      let (owners, differing) = (FieldOwners(live), item.object.json.fields(notIn: live.json))
+      guard !owners.ofInstaller.isEmpty else { return [] }
+      return owners.ofOthers.filter { field in
+        !field.isApplied && differing.contains { $0.names.starts(with: field.path.names) }
+      }.map { Edit(id: item.id, path: $0.path, value: $0.path.value(in: live.json)) }
+    }
   }
 
   private var outages: [Outage] {
@@ -99,10 +116,35 @@ struct StepPlanner {
   /// The release that ran before the images began to change. A run that was cut off must not take its own objects for it.
   private var previous: Revision {
     let running = Revision(live: facts.objects)
+    // Without stored settings, only the images show that. With them, another image is an edit.
+    let hasSettings = InstallSettings(storedOn: facts.binding) != nil
     let isBegun =
-      survey.isBetweenReleases || running.isMixed
+      (hasSettings ? survey.isBetweenReleases : running.isMixed)
       || (!changesImages && facts.statefulSet?.isRolledOut != true)
     return isBegun ? facts.saved ?? running : running
+  }
+
+  private static let home = ObjectID(.namespaces, ObjectKey(name: ClusterSurvey.namespace))
+
+  private var hasAskedForCopies: Bool {
+    facts.object(Self.home)?.object.annotations[ObjectNames.nodeCopies] != nil
+  }
+
+  /// Older feeds need copies of the NodeTables, and the rights to the tables go with the first objects of a rollback.
+  private var copyRequest: [InstallStep] {
+    guard purpose == .rollback, !wanted.readsTables, Revision(live: facts.objects).readsTables
+    else {
+      return []
+    }
+    return (hasAskedForCopies ? [] : [Self.annotateCopies("rollback")]) + [.awaitNodeCopies]
+  }
+
+  private var copyRelease: [InstallStep] {
+    hasAskedForCopies || !copyRequest.isEmpty ? [Self.annotateCopies(.null)] : []
+  }
+
+  private static func annotateCopies(_ value: JSON) -> InstallStep {
+    .patch(home, ["metadata": ["annotations": [ObjectNames.nodeCopies: value]]])
   }
 
   private func preparations(loading folder: String?, _ notes: inout [String]) -> [InstallStep] {
