@@ -1,4 +1,4 @@
-"""deploy/bench gossip|state|kill|attack|tunnel|pods|fleet|idle|kubernetes|failover|diagnosis|access|memory|soak|files [--json]"""
+"""deploy/bench gossip|state|kill|attack|tunnel|pods|fleet|idle|kubernetes|cluster|failover|diagnosis|access|memory|soak|files [--json]"""
 
 import argparse
 import json
@@ -9,8 +9,8 @@ import unittest
 from lab import clusters
 
 from . import (
-    access, attack, diagnosis, failover, files, fleet, gossip, idle, kill, kubernetes, memory, pods, report, soak,
-    tunnel)
+    access, attack, cluster, diagnosis, failover, files, fleet, gossip, idle, kill, kubernetes, memory, pods, report,
+    soak, tunnel)
 
 
 def state(options):
@@ -102,6 +102,10 @@ def arguments():
     kind.add_argument("--flood", type=int, default=10_000, help="exports of the hostile member")
     kind.add_argument("--takeovers", type=int, default=4, help="of the Lease")
     kind.add_argument("--away", type=int, default=600, help="seconds without an API server")
+    kind = add("cluster", cluster.main, "what a replaced Pod costs in clusters of up to 1,000 synthetic nodes (root)")
+    kind.add_argument("--nodes", type=int, nargs="+", choices=cluster.SIZES, default=list(cluster.SIZES))
+    kind.add_argument("--changes", type=int, default=8, help="replaced Pods of each kind")
+    kind.add_argument("--earlier", help="a folder with another starling-node and starling-node-feed, to idle beside")
     kind = add("failover", failover.main, "requests while real clusters lose Pods and nodes of Starling (root)")
     kind.add_argument("--only", choices=failover.PARTS, help="deletions, a drain and an upgrade, or two power losses")
     kind = add("diagnosis", diagnosis.main, "doctor, the dashboard and a scrape (root, chromedriver)")
