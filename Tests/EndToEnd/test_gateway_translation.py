@@ -12,7 +12,7 @@ V4, V6 = node_lab.V4, node_lab.V6
 WEB, ECHO, UNKNOWN = 20080, 20053, 20099
 
 
-class Translation(test_nodes.NodeCase):
+class Case(test_nodes.NodeCase):
     def setUp(self):
         super().setUp()
         self.a, self.b, both = self.sides("service", gateways=(2, 1))
@@ -43,6 +43,8 @@ class Translation(test_nodes.NodeCase):
         targets = [f"[{host}]:{target_port}" if self.family is V6 else f"{host}:{target_port}" for host in hosts]
         return {"port": port, "transport": transport, "targets": targets, **more}
 
+
+class Translation(Case):
     def start_remote_servers(self):
         node = self.b.nodes[0]
         for index, offset in enumerate((77, 78)):

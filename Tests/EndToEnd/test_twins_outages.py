@@ -104,12 +104,19 @@ def test_the_first_pod_returns_without_a_peer(twins):
             calls.wait_for_answers(count=40)
 
 
-@pytest.mark.xfail(raises=WorseOff, reason="kube-proxy deletes diverted UDP flows when another Service changes")
 def test_diverted_flows_stay_when_other_services_appear(weighted):
     # Each flow is diverted with a chance of a half, and moves with a half again.
     with weighted.calls(["member"], ["udp"] * 20) as calls:
         for number in range(5):
             weighted.here.apply(*services([f"-other-{number}"], type="ClusterIP"))
+            calls.wait_for_answers(count=200)
+
+
+def test_diverted_flows_stay_when_the_other_cluster_gets_more_pods(weighted):
+    with weighted.calls(["member"], ["udp"] * 20) as calls:
+        for count in (3, 5):
+            weighted.there.scale(count)
+            weighted.there.settle(count)
             calls.wait_for_answers(count=200)
 
 

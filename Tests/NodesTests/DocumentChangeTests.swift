@@ -58,7 +58,7 @@ import Testing
 
         """)
     #expect(
-      new.diversionRules.chains(after: old.diversionRules)?.map(\.name) == ["borrowed-0-blue"])
+      new.diversionRules.chains(after: old.diversionRules)?.now.map(\.name) == ["borrowed-0-blue"])
     #expect(new.rules == old.rules && new.accessRules.text(after: new.accessRules).isEmpty)
   }
 
@@ -77,7 +77,7 @@ import Testing
       try plan(json(moved: 8, sources: ["10.100.0.3"])), try plan(json(), stranded: ["blue"]),
     ]
     for new in others.map(\.diversionRules) {
-      let changed = try #require(new.chains(after: old))
+      let changed = try #require(new.chains(after: old)).now
       let refilled = old.table(lease).chains.map { chain in
         changed.first { $0.name == chain.name } ?? chain
       }

@@ -21,7 +21,7 @@ struct NodeDiversionsTests {
     let pairs = (0..<services).map { number in
       let diversion = Diversion(
         slice: "blue", address: IPAddress(v4: 0x0a60_0001 + UInt32(number)), transport: .tcp,
-        port: 80, permille: permille, isSticky: false, targets: targets, local: local)
+        port: 80, permille: permille, targets: targets, local: local)
       return (ServiceName(namespace: "shop", name: "web\(number)"), [diversion])
     }
     var out = NodeDiversions()
@@ -44,7 +44,7 @@ struct NodeDiversionsTests {
     func isDiverted(at seconds: Int, isHandover: Bool = true) -> Bool {
       let diversion = Diversion(
         slice: "blue", address: IPAddress(v4: 1), transport: .tcp, port: 80, permille: 1000,
-        isSticky: false, targets: [IPEndpoint(IPAddress(v4: 2), port: 80)], isHandover: isHandover)
+        targets: [IPEndpoint(IPAddress(v4: 2), port: 80)], isHandover: isHandover)
       _ = all.update(
         .all, [ServiceName(namespace: "shop", name: "web"): [diversion]],
         now: .zero + .seconds(seconds))

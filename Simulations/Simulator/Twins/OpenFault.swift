@@ -6,8 +6,6 @@ public enum OpenFault: String, CaseIterable, Sendable {
   case staleLocalList = "stale-local-list"
   /// With `span=true`, kube-proxy uses borrowed endpoints before the node has its rules for them, or after it dropped those.
   case spanOutOfStep = "span-out-of-step"
-  /// kube-proxy moves a diverted UDP flow, because the Service does not list its endpoint.
-  case movedFlow = "moved-flow"
   /// Without a leader or an API server, nodes keep to remote endpoints that no longer answer.
   case noFailoverOnNodes = "no-failover-on-nodes"
   /// A dead Pod of another cluster gets connections until its kubelet reports it.

@@ -79,11 +79,8 @@ final class TwinRule {
     }
     guard route.address.isSliceAddress else { return }
     report(30, verdicts.onLeaving(by: route), route, "no policy asks for another cluster")
-    if twins.kind == .datagrams,
-      cluster.nodes[route.node].service(twins.service.rawValue)?.serving.contains(route.address)
-        == false
-    {
-      report(28, .open(.movedFlow), route, "kube-proxy does not keep that flow")
+    if twins.kind == .datagrams {
+      report(28, verdicts.onFlow(by: route), route, "kube-proxy does not keep that flow")
     }
   }
 

@@ -32,6 +32,8 @@ struct TwinVerdicts {
   private var (lastArrival, lastDeparture) = (Instant.zero, Instant.zero)
   /// When each node last had a list of local Pods, or needed none because kube-proxy used no borrowed endpoint.
   private var lastInStep: [Int: Instant] = [:]
+  /// For each node, the targets of its diversion whose flows kube-proxy would end, with the time at which that began.
+  private var unlistedSince: [Int: [IPAddress: Instant]] = [:]
   /// The time until which the policy may choose other clusters.
   private var mayLeaveUntil = Instant.zero
 
@@ -64,6 +66,10 @@ struct TwinVerdicts {
       if !list.isEmpty || service?.backends.contains(where: \.isSliceAddress) != true {
         lastInStep[index] = now
       }
+      let diverted = service?.clusterIP.flatMap { node.diversion(of: $0)?.targets } ?? []
+      let unlisted = Set(diverted).subtracting(service?.serving ?? [])
+      let known = unlistedSince[index] ?? [:]
+      unlistedSince[index] = unlisted.reduce(into: [:]) { [now] in $0[$1] = known[$1] ?? now }
     }
     let pods = cluster.workloads.pods.filter { $0.service == twins.service && $0.isSelected }
     for pod in pods where pod.isServing { lastServing[pod.address] = now }
@@ -91,6 +97,13 @@ struct TwinVerdicts {
     // A cluster follows the last policy that it could learn and apply.
     let since = outage(Outages.Part.allCases, in: Array(rehearsal.clusters.indices)) ?? now
     return since < mayLeaveUntil + Self.nodeLag ? .allowed : .violation
+  }
+
+  /// Judges a UDP flow. A node's agent and its kube-proxy learn of a change one after the other.
+  func onFlow(by route: TwinRule.Route) -> Verdict {
+    guard let since = unlistedSince[route.node]?[route.address] else { return .allowed }
+    return outage([.peers, .apiServer, .agent]) ?? now < since + Self.nodeLag
+      ? .allowed : .violation
   }
 
   /// Judges a connection that fails.

@@ -10,6 +10,9 @@ public struct DatagramFlow: Hashable, Sendable {
   public let translated: IPAddress
   /// The destination after the translation.
   public let target: IPAddress
+  /// The destination's port before and after the translation.
+  public let port: UInt16
+  public let targetPort: UInt16
   /// The request that makes the kernel forget the flow.
   public let deletion: [UInt8]
 
@@ -38,21 +41,27 @@ public struct DatagramFlow: Hashable, Sendable {
       let answer = attributes[Self.reply].flatMap(Self.addresses)
     else { return nil }
     (source, destination, translated) = (first.source, first.destination, answer.destination)
-    target = answer.source
+    (target, port, targetPort) = (answer.source, first.ports.1, answer.ports.0)
     var message = Self.header(2, flags: NetlinkNumbers.acknowledge, source.family)
     message.attribute(Self.original | 0x8000, tuple)
     if let zone = attributes[Self.zone] { message.attribute(Self.zone, zone) }
     deletion = message.bytes
   }
 
-  private static func addresses(_ tuple: [UInt8]) -> (source: IPAddress, destination: IPAddress)? {
+  private static func addresses(_ tuple: [UInt8]) -> (
+    source: IPAddress, destination: IPAddress, ports: (UInt16, UInt16)
+  )? {
     let parts = NetlinkReply.attributes(tuple, from: 0)
     let ip = NetlinkReply.attributes(parts[1] ?? [], from: 0)
-    guard NetlinkReply.attributes(parts[2] ?? [], from: 0)[1] == [udp],
+    let transport = NetlinkReply.attributes(parts[2] ?? [], from: 0)
+    guard transport[1] == [udp],
       let source = IPAddress(bytes: ip[1] ?? ip[3] ?? []),
       let destination = IPAddress(bytes: ip[2] ?? ip[4] ?? [])
     else { return nil }
-    return (source, destination)
+    func port(_ type: UInt16) -> UInt16 {
+      UInt16(truncatingIfNeeded: NFMessage.number(transport[type] ?? []))
+    }
+    return (source, destination, (port(2), port(3)))
   }
 
   /// - Parameter kind: `IPCTNL_MSG_CT_GET` is 1, and `IPCTNL_MSG_CT_DELETE` 2.

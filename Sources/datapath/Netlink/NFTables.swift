@@ -1,7 +1,9 @@
-/// A table of nftables in the family `inet`, without sets, as messages of nfnetlink.
+internal import Base
+
+/// A table of nftables in the family `inet`, as messages of nfnetlink.
 ///
-/// An `nft` reads the sets of all tables, and version 1.0.6 crashes on those that 1.1.3 wrote
-/// (kubernetes/kubernetes#136786). So a table beside those of other programs is written without `nft`, and has no set.
+/// An `nft` reads the sets of all tables, and version 1.0.6 crashes on the notes that 1.1.3 stores with them
+/// (kubernetes/kubernetes#136786). So a table beside those of other programs is written without `nft`, and its sets have no notes.
 /// All numbers are those of `linux/netfilter/nf_tables.h`.
 public struct NFTable: Hashable, Sendable {
   public struct Chain: Hashable, Sendable {
@@ -47,22 +49,74 @@ public struct NFTable: Hashable, Sendable {
 
   /// One transaction that replaces the table of this name, or deletes it if `chains` is empty.
   public var replacement: [UInt8] {
-    var steps: [Step] = [(.newTable, { _ in }), (.deleteTable, { _ in })]
-    if !chains.isEmpty { steps.append((.newTable, { _ in })) }
+    let removal: [Step] = [(.newTable, { _ in }), (.deleteTable, { _ in })]
+    return transaction(removal + (chains.isEmpty ? [] : creation))
+  }
+
+  /// Returns one transaction like `replacement`, after which the sets that stay still have their elements.
+  ///
+  /// - Parameters:
+  ///   - chains: the replies to `chainListing`.
+  ///   - sets: the replies to `setListing`.
+  public func replacement(chains present: [NetlinkReply], sets: [NetlinkReply]) -> [UInt8] {
+    let wanted = Set(Self.sets(of: chains).map(\.name))
+    let found = contents(sets).compactMap { $0[2].map(NetlinkReply.text) }
+    guard found.contains(where: wanted.contains) else { return replacement }
+    // Without a chain, it deletes all rules of the table (`nf_tables_delrule`).
+    var steps: [Step] = [(.deleteRule, { _ in })]
+    for name in contents(present).compactMap({ $0[3] }) {
+      steps.append((.deleteChain, { $0.attribute(3, name) }))
+    }
+    return transaction(steps + found.filter { !wanted.contains($0) }.map(Self.deletion) + creation)
+  }
+
+  /// Returns one transaction that replaces the rules of some chains, which the table has.
+  ///
+  /// - Parameter old: the same chains as they are. No other chain may name their sets.
+  public func refill(_ chains: [Chain], after old: [Chain]) -> [UInt8] {
+    let sets = Self.sets(of: chains)
+    let unused = Set(Self.sets(of: old)).subtracting(sets).map(\.name).sorted()
+    let rules = chains.flatMap { chain -> [Step] in
+      // Without a handle, it deletes all rules of the chain (`nf_tables_delrule`).
+      [(.deleteRule, { $0.attribute(2, text: chain.name) })] + Self.rules(of: chain)
+    }
+    return transaction(sets.map(Self.creation) + rules + unused.map(Self.deletion))
+  }
+
+  private var creation: [Step] {
+    var steps: [Step] = [(.newTable, { _ in })] + Self.sets(of: chains).map(Self.creation)
     for case .count(let counter) in chains.flatMap(\.rules).joined() {
       steps.append((.newObject, { Self.describe(counter: counter, in: &$0) }))
     }
     for chain in chains { steps.append((.newChain, { Self.describe(chain, in: &$0) })) }
-    return transaction(steps + chains.flatMap(Self.rules(of:)))
+    return steps + chains.flatMap(Self.rules(of:))
   }
 
-  /// Returns one transaction that replaces the rules of some chains, which the table has.
-  public func refill(_ chains: [Chain]) -> [UInt8] {
-    transaction(
-      chains.flatMap { chain -> [Step] in
-        // Without a handle, it deletes all rules of the chain (`nf_tables_delrule`).
-        [(.deleteRule, { $0.attribute(2, text: chain.name) })] + Self.rules(of: chain)
-      })
+  private static func sets(of chains: [Chain]) -> [NFTerm.Senders] {
+    var out: Set<NFTerm.Senders> = []
+    for case .remember(let set, _) in chains.lazy.flatMap(\.rules).joined() { out.insert(set) }
+    return out.sorted { $0.name < $1.name }
+  }
+
+  /// It leaves a set that exists as it is.
+  private static func creation(of set: NFTerm.Senders) -> Step {
+    (
+      .newSet,
+      {
+        $0.attribute(2, text: set.name)
+        // `NFT_SET_TIMEOUT` and `NFT_SET_EVAL`.
+        $0.attribute(3, bigEndian: 0x30)
+        // `TYPE_IPADDR` and `TYPE_IP6ADDR` of nftables' `datatype.h`.
+        $0.attribute(4, bigEndian: set.family == .v4 ? 7 : 8)
+        $0.attribute(5, bigEndian: UInt32(set.family.bits / 8))
+        // The kernel wants an identifier, but rules name their sets.
+        $0.attribute(10, bigEndian: 0)
+      }
+    )
+  }
+
+  private static func deletion(ofSet name: String) -> Step {
+    (.deleteSet, { $0.attribute(2, text: name) })
   }
 
   private typealias Step = (NFMessage, (inout NetlinkMessage) -> Void)
@@ -116,7 +170,9 @@ public struct NFTable: Hashable, Sendable {
     NFMessage.items(replies).map(\.attributes).filter { $0[1].map(NetlinkReply.text) == name }
   }
 
-  /// The request that has one reply for each rule of the table.
+  /// The requests that have one reply for each chain, set or rule of the table.
+  public var chainListing: [UInt8] { dump(.getChain) }
+  public var setListing: [UInt8] { dump(.getSet) }
   public var ruleListing: [UInt8] { dump(.getRule) }
 
   /// The request whose replies `generation` reads.
@@ -185,9 +241,13 @@ enum NFMessage: UInt16 {
   case deleteTable = 2
   case newChain = 3
   case getChain = 4
+  case deleteChain = 5
   case newRule = 6
   case getRule = 7
   case deleteRule = 8
+  case newSet = 9
+  case getSet = 10
+  case deleteSet = 11
   case getGeneration = 16
   case newObject = 18
   case getObject = 19
@@ -202,7 +262,7 @@ enum NFMessage: UInt16 {
 
   /// Of a change. A rule has `NLM_F_APPEND`, or it would go to the chain's beginning.
   var flags: UInt16 {
-    [.deleteTable, .deleteRule].contains(self)
+    [.deleteTable, .deleteChain, .deleteRule, .deleteSet].contains(self)
       ? 0 : NetlinkNumbers.create | (self == .newRule ? 0x800 : 0)
   }
 

@@ -3,8 +3,21 @@ public import Base
 /// A match or a statement of a rule in an `NFTable`. Each becomes the expressions that `nft` would send for it, so that
 /// `nft` can print the rule. The numbers are those of `linux/netfilter/nf_tables.h`.
 public enum NFTerm: Hashable, Sendable {
+  /// A set of addresses that rules fill, and whose elements expire. A table has those that its rules name.
+  public struct Senders: Hashable, Sendable {
+    public var name: String
+    public var family: IPAddress.Family
+
+    public init(_ name: String, _ family: IPAddress.Family) {
+      self.name = name
+      self.family = family
+    }
+  }
+
   /// `iifname NAME`
   case from(String)
+  /// `iifname != "PREFIX*"`
+  case notFrom(prefix: String)
   /// `oifname NAME`
   case to(String)
   /// `oifname != NAME`
@@ -13,6 +26,10 @@ public enum NFTerm: Hashable, Sendable {
   case destination(IPPrefix)
   /// `ip saddr ADDRESS` or `ip saddr != ADDRESS`, or `ip6`
   case sender(IPAddress, isEqual: Bool = true)
+  /// `ip saddr @SET`, or `ip6`
+  case isAmong(Senders)
+  /// `update @SET { ip saddr timeout SECONDS }`, or `ip6`
+  case remember(Senders, seconds: Int)
   /// `meta l4proto NUMBER`
   case transport(UInt8)
   /// `th dport PORT`, after `transport`
@@ -48,6 +65,7 @@ public enum NFTerm: Hashable, Sendable {
   func append(to message: inout NetlinkMessage) {
     switch self {
     case .from(let device): message.match(.inputName, Self.padded(device))
+    case .notFrom(let prefix): message.match(.inputName, Array(prefix.utf8), isEqual: false)
     case .to(let device): message.match(.outputName, Self.padded(device))
     case .notTo(let device): message.match(.outputName, Self.padded(device), isEqual: false)
     case .destination(let range):
@@ -62,6 +80,16 @@ public enum NFTerm: Hashable, Sendable {
     case .sender(let address, let isEqual):
       message.loadSender(address.family)
       message.compare(address.bytes, isEqual: isEqual)
+    case .isAmong(let set):
+      message.loadSender(set.family)
+      message.expression("lookup", [2: NetlinkMessage.register]) { $0.attribute(1, text: set.name) }
+    case .remember(let set, let seconds):
+      message.loadSender(set.family)
+      // `NFT_DYNSET_OP_UPDATE`, with a timeout in milliseconds.
+      message.expression("dynset", [3: 1, 4: NetlinkMessage.register]) {
+        $0.attribute(1, text: set.name)
+        $0.attribute(6, Self.bytes(Int64(seconds) * 1_000))
+      }
     case .transport(let number): message.match(.transport, [number])
     case .port(let port):
       message.expression("payload", [1: NetlinkMessage.register, 2: 2, 3: 2, 4: 2])

@@ -12,8 +12,7 @@ public struct NodeDiversion: Hashable, Sendable {
   public var transport: TransportProtocol
   /// The share of the slice's callers that goes to `targets`. kube-proxy places the rest.
   public var permille: Int
-  /// Whether all connections of a client go to one endpoint.
-  public var isSticky: Bool
+  public var sessions: Sessions
   /// The borrowed endpoints.
   public var targets: [IPEndpoint]
   /// The Service's own endpoints, for all other callers.
@@ -21,18 +20,18 @@ public struct NodeDiversion: Hashable, Sendable {
 
   /// The most diversions of a slice on a node.
   public static let limit = 1_024
-  /// The most `targets` of one on a node, and the most in `local`.
+  /// The most endpoints in each list of one on a node.
   public static let endpointLimit = 64
 
   public init(
     service: ServiceName?, clusterIP: IPEndpoint, transport: TransportProtocol, permille: Int,
-    isSticky: Bool, targets: [IPEndpoint], local: [IPEndpoint]
+    sessions: Sessions, targets: [IPEndpoint], local: [IPEndpoint]
   ) {
     self.service = service
     self.clusterIP = clusterIP
     self.transport = transport
     self.permille = permille
-    self.isSticky = isSticky
+    self.sessions = sessions
     self.targets = targets
     self.local = local
   }
@@ -51,16 +50,17 @@ public struct NodeDiversion: Hashable, Sendable {
     }
     var out = self
     (out.targets, out.local) = (sample(targets), sample(local))
+    out.sessions.spares = sample(sessions.spares)
     return out
   }
 
   public var json: JSON {
-    .object([
+    let members: [String: JSON?] = [
       "service": service.map(JSON.text), "clusterIP": .text(clusterIP),
       "transport": .string(transport.rawValue), "permille": .integer(Int64(permille)),
-      "sticky": isSticky ? true : nil, "targets": JSON.list(targets).unlessEmpty,
-      "local": JSON.list(local).unlessEmpty,
-    ])
+      "targets": JSON.list(targets).unlessEmpty, "local": JSON.list(local).unlessEmpty,
+    ]
+    return .object(members.merging(sessions.members) { $1 })
   }
 
   public init(_ json: JSON) throws(FieldProblem) {
@@ -72,7 +72,7 @@ public struct NodeDiversion: Hashable, Sendable {
     else { throw FieldProblem("diversions: one is not valid") }
     self.init(
       service: json.service, clusterIP: clusterIP, transport: transport, permille: Int(permille),
-      isSticky: json["sticky"] == true, targets: targets, local: local)
+      sessions: try Sessions(json), targets: targets, local: local)
   }
 
   private static func endpoint(_ json: JSON?) -> IPEndpoint? {

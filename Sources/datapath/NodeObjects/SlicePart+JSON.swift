@@ -111,11 +111,12 @@ extension SlicePart.Endpoint {
 
 extension SlicePart.Import {
   fileprivate var json: JSON {
-    .object([
+    let members: [String: JSON?] = [
       "service": service.map(JSON.text), "servicePort": servicePort.map { .integer(Int64($0)) },
       "transport": .string(transport.rawValue), "port": .integer(Int64(port)),
-      "sticky": isSticky ? true : nil, "targets": .list(targets),
-    ])
+      "targets": .list(targets),
+    ]
+    return .object(members.merging(sessions.members) { $1 })
   }
 
   fileprivate init(_ json: JSON) throws(FieldProblem) {
@@ -126,7 +127,7 @@ extension SlicePart.Import {
     self.init(
       port: number, transport: try json.transport(),
       targets: try json.parsedList("targets") { IPEndpoint($0).flatMap { $0.port > 0 ? $0 : nil } },
-      isSticky: json["sticky"] == true)
+      sessions: try Sessions(json))
     (service, servicePort) = (json.service, try? json.port("servicePort"))
   }
 }

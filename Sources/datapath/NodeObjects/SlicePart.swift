@@ -35,16 +35,17 @@ public struct SlicePart: Hashable, Sendable {
     public var transport: TransportProtocol
     /// The service's endpoints in other clusters.
     public var targets: [IPEndpoint]
-    /// Whether all connections of a client go to one target.
-    public var isSticky: Bool
+    public var sessions: Sessions
     public var service: ServiceName?
     public var servicePort: UInt16?
 
-    public init(port: UInt16, transport: TransportProtocol, targets: [IPEndpoint], isSticky: Bool) {
+    public init(
+      port: UInt16, transport: TransportProtocol, targets: [IPEndpoint], sessions: Sessions
+    ) {
       self.port = port
       self.transport = transport
       self.targets = targets
-      self.isSticky = isSticky
+      self.sessions = sessions
     }
   }
 

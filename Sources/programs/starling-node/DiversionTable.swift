@@ -19,20 +19,21 @@ struct DiversionTable {
       isDoubted = false
       if let (rules, lease) = old, try !isIntact(rules.table(lease)) { old = nil }
     }
-    if let old, var chains = rules.chains(after: old.rules) {
+    if let old, let (changed, before) = rules.chains(after: old.rules) {
+      var chains = changed
       let lease = old.lease.isDue(at: now) ? DiversionLease(now: now) : old.lease
       if lease != old.lease, !rules.isEmpty { chains += DiversionRules.entries(lease) }
       // It fails if another program has deleted the table.
-      if chains.isEmpty || (try? request(DiversionRules.empty.refill(chains))) != nil {
+      if chains.isEmpty || (try? request(DiversionRules.empty.refill(chains, after: before))) != nil
+      {
         loaded = (rules, lease)
         return !chains.isEmpty
       }
     }
     let lease = DiversionLease(now: now)
-    let isNeeded = try !rules.isEmpty || DiversionRules.empty.fingerprint() != nil
-    if isNeeded { try request(rules.table(lease).replacement) }
+    let hasWritten = try rules.table(lease).write()
     loaded = (rules, lease)
-    return isNeeded
+    return hasWritten
   }
 
   private func isIntact(_ table: NFTable) throws -> Bool {

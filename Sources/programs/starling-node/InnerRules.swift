@@ -1,5 +1,6 @@
 import Base
 import Netlink
+import NetlinkIO
 import NodeHost
 import Nodes
 internal import POSIX
@@ -11,6 +12,7 @@ struct InnerRules {
   private var scripts: [String: String] = [:]
   /// `nil` if the kernel may have anything: an earlier process may have left filters.
   private var access: AccessScript?
+  private var sessions: NFTable?
   /// The last listing, with the counts of refusals that it has.
   private var counted: (counts: AccessCounts, refusals: [String: Int64])?
 
@@ -23,6 +25,8 @@ struct InnerRules {
     let old = access.take()
     try run(old.map(plan.accessRules.text(after:)) ?? plan.accessRules.text, watch)
     access = plan.accessRules
+    if sessions != plan.sessionRules, try plan.sessionRules.write() { watch.expectTransaction() }
+    sessions = plan.sessionRules
     for (table, script) in [("starling", plan.rules), (ForwardGate.table, ForwardGate.script)]
     where scripts[table] != script {
       try run(script, watch)

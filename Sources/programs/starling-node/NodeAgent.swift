@@ -36,6 +36,7 @@ struct NodeAgent: ~Copyable {
   private var refusal = ""
   private var lastProblem = ""
   private var firewallProblem = ""
+  private var flowProblem = ""
   private var conflict = ""
   private var accessCounts: JSON?
   /// What the file beside the document says.
@@ -325,8 +326,10 @@ struct NodeAgent: ~Copyable {
       try kernel.loadRules(plan)
       do {
         try kernel.forgetOutdatedFlows(plan)
+        flowProblem = ""
       } catch {
-        say("\(error); UDP flows may keep an old source address")
+        let problem = "\(error); UDP flows may keep an old source address or endpoint"
+        if exchange(&flowProblem, with: problem) != problem { say(problem) }
       }
       try kernel.apply(plan)
       if document.role == .node { try reap(attachments, &kernel) }

@@ -28,6 +28,7 @@ struct NodeKernel {
   private var rules = InnerRules()
   /// The rules that UDP flows were last compared with.
   private var members: [MemberRules] = []
+  private var flowTargets = FlowTargets()
 
   /// A gateway has one for both.
   private var hostWatch: KernelWatch?
@@ -294,8 +295,12 @@ struct NodeKernel {
     hasLoadedRules = true
   }
 
-  /// Ends the UDP flows that have another source address than the loaded rules would give them.
+  /// Ends the UDP flows that have lost their target, or have another source address than the loaded rules would give them.
   mutating func forgetOutdatedFlows(_ plan: NodePlan) throws {
+    for family in plan.flowTargets.families(after: flowTargets) {
+      try DatagramFlow.forget(among: DatagramFlow.listing(family), where: plan.flowTargets.outdates)
+    }
+    flowTargets = plan.flowTargets
     for change in MemberRules.changes(
       from: exchange(&members, with: plan.members), to: plan.members)
     {

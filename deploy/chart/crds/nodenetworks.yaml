@@ -107,6 +107,8 @@ spec:
                             transport: {type: string, enum: [TCP, UDP, SCTP]}
                             port: {description: Port of the gateway., type: integer, format: int64, minimum: 1, maximum: 65535}
                             sticky: {description: All connections of a client go to one target., type: boolean}
+                            stickySeconds: {description: How long a client keeps its endpoint; absent for 3 hours., type: integer, format: int64, minimum: 1, maximum: 86400}
+                            spares: {description: Endpoints that keep their sessions and get no new ones., type: array, maxItems: 65536, items: {type: string, maxLength: 72}}
                             targets: {description: "Endpoints in other clusters, as address:port.", type: array, maxItems: 65536, items: {type: string, maxLength: 72}}
                       endpoints:
                         type: array

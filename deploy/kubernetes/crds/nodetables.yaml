@@ -77,6 +77,8 @@ spec:
                       transport: {type: string, enum: [TCP, UDP, SCTP]}
                       permille: {description: Share of the slice's callers that goes to the targets., type: integer, format: int64, minimum: 0, maximum: 1000}
                       sticky: {description: All connections of a client go to one endpoint., type: boolean}
+                      stickySeconds: {description: How long a client keeps its endpoint; absent for 3 hours., type: integer, format: int64, minimum: 1, maximum: 86400}
+                      spares: {description: Endpoints that keep their sessions and get no new ones., type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
                       targets: {description: "Endpoints in other clusters, as address:port.", type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
                       local: {description: "The Service's own endpoints, for callers outside of the slice.", type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
                 rules:

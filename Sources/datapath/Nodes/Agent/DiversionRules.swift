@@ -13,8 +13,22 @@ public struct DiversionRules: Hashable, Sendable {
     var members: [IPAddress]
     var diversions: [NodeDiversion]
 
-    func targets(of diversion: NodeDiversion) -> [IPEndpoint] {
-      diversion.permille > 0 ? diversion.targets.filter { cidr.contains($0.address) } : []
+    /// Returns the choice for the slice's callers.
+    func borrowed(_ diversion: NodeDiversion) -> EndpointChoice {
+      var out = own(diversion)
+      out.permille = diversion.permille
+      out.targets =
+        diversion.permille > 0 ? diversion.targets.filter { cidr.contains($0.address) } : []
+      out.sessions.spares = diversion.sessions.spares.filter { cidr.contains($0.address) }
+      return out
+    }
+
+    /// Returns the choice for all other callers.
+    func own(_ diversion: NodeDiversion) -> EndpointChoice {
+      EndpointChoice(
+        name: "\(diversion.clusterIP)", family: diversion.clusterIP.address.family,
+        transport: diversion.transport, targets: diversion.local,
+        sessions: Sessions(affinitySeconds: diversion.sessions.affinitySeconds))
     }
   }
 
@@ -56,24 +70,29 @@ public struct DiversionRules: Hashable, Sendable {
     return table
   }
 
-  /// Returns the chains whose rules differ from those of `old`; `nil` if the table needs other chains.
-  public func chains(after old: DiversionRules) -> [NFTable.Chain]? {
+  /// Returns the chains whose rules differ from those of `old`, now and before; `nil` if the table needs other chains.
+  public func chains(after old: DiversionRules) -> (now: [NFTable.Chain], before: [NFTable.Chain])?
+  {
     guard parts.count == old.parts.count else { return nil }
-    var out: [NFTable.Chain] = []
+    var (out, former) = ([NFTable.Chain](), [NFTable.Chain]())
     for (part, before) in zip(parts, old.parts) {
       guard part.key == before.key, part.cidr == before.cidr,
         part.diversions.count == before.diversions.count
       else { return nil }
       for (number, (new, last)) in zip(part.diversions, before.diversions).enumerated()
       where new != last {
-        let chains = Self.chains(of: number, in: part)
+        let (chains, replaced) = (
+          Self.chains(of: number, in: part), Self.chains(of: number, in: before)
+        )
         guard new.clusterIP == last.clusterIP, new.transport == last.transport,
-          chains.map(\.name) == Self.chains(of: number, in: before).map(\.name)
+          chains.map(\.name) == replaced.map(\.name)
         else { return nil }
         out += chains
+        former += replaced
       }
     }
-    return own == old.own && parts.map(\.members) == old.parts.map(\.members) ? out : out + callers
+    let hasSameCallers = own == old.own && parts.map(\.members) == old.parts.map(\.members)
+    return (hasSameCallers ? out : out + callers, former)
   }
 
   /// Returns the base chains. They alone change when the lease is renewed.
@@ -91,7 +110,7 @@ public struct DiversionRules: Hashable, Sendable {
       fromPods += part.members.map { [.sender($0), .goTo(members)] }
       if part.members.contains(where: own.contains) { fromNode.append([.jump(members)]) }
       for (number, diversion) in part.diversions.enumerated() where !diversion.local.isEmpty {
-        fromOthers.append(Self.match(diversion) + [.goTo("local-\(number)-\(part.key)")])
+        fromOthers.append(Self.match(diversion, in: part) + [.goTo("local-\(number)-\(part.key)")])
       }
     }
     return [
@@ -101,54 +120,24 @@ public struct DiversionRules: Hashable, Sendable {
   }
 
   private static func ports(_ part: Part) -> [[NFTerm]] {
-    part.diversions.enumerated().filter { !part.targets(of: $1).isEmpty }.map {
-      match($1) + [.goTo("borrowed-\($0)-\(part.key)")]
+    part.diversions.enumerated().filter { !part.borrowed($1).rules.isEmpty }.map {
+      match($1, in: part) + [.goTo("borrowed-\($0)-\(part.key)")]
     }
   }
 
   private static func chains(of number: Int, in part: Part) -> [NFTable.Chain] {
     let diversion = part.diversions[number]
     return [
-      NFTable.Chain(
-        "borrowed-\(number)-\(part.key)",
-        rules: rules(diversion, diversion.permille, part.targets(of: diversion))),
-      NFTable.Chain("local-\(number)-\(part.key)", rules: rules(diversion, 1_000, diversion.local)),
+      NFTable.Chain("borrowed-\(number)-\(part.key)", rules: part.borrowed(diversion).rules),
+      NFTable.Chain("local-\(number)-\(part.key)", rules: part.own(diversion).rules),
     ].filter { !$0.rules.isEmpty }
   }
 
-  private static func match(_ diversion: NodeDiversion) -> [NFTerm] {
+  private static func match(_ diversion: NodeDiversion, in part: Part) -> [NFTerm] {
     let address = diversion.clusterIP.address
     return [IPPrefix(address, length: address.family.bits)].compactMap {
       $0.map { .destination($0) }
     }
-      + [.transport(number(diversion.transport)), .port(diversion.clusterIP.port)]
-  }
-
-  /// Returns one rule for each endpoint, which together take `permille` of the connections, each the same part.
-  private static func rules(_ diversion: NodeDiversion, _ permille: Int, _ endpoints: [IPEndpoint])
-    -> [[NFTerm]]
-  {
-    let (part, whole) = (UInt32(permille), UInt32(1_000 * endpoints.count))
-    return endpoints.enumerated().map { index, endpoint in
-      let taken = part * UInt32(index)
-      let choice: NFTerm =
-        diversion.isSticky
-        ? .senderHash(endpoint.address.family, below: taken + part, of: whole)
-        : .chance(below: part, of: whole - taken)
-      // A Pod reaches itself only if kube-proxy masquerades the connection.
-      return [
-        .sender(endpoint.address, isEqual: false), .transport(number(diversion.transport)), choice,
-        .target(endpoint),
-      ]
-    }
-  }
-
-  /// As IANA has assigned them.
-  private static func number(_ transport: TransportProtocol) -> UInt8 {
-    switch transport {
-    case .tcp: 6
-    case .udp: 17
-    case .sctp: 132
-    }
+      + [part.own(diversion).match, .port(diversion.clusterIP.port)]
   }
 }

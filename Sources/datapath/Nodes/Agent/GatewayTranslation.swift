@@ -1,4 +1,5 @@
 internal import Base
+internal import Netlink
 internal import NodeObjects
 internal import Slices
 
@@ -11,6 +12,7 @@ struct GatewayTranslation {
   private let slice: SlicePart
   private let ip: String
   private let tunnel: String
+  /// Those without an affinity.
   private let imports: [SlicePart.Import]
 
   /// Matches what arrives from the cluster's own network.
@@ -26,7 +28,9 @@ struct GatewayTranslation {
     self.slice = slice
     ip = slice.family == .v4 ? "ip" : "ip6"
     tunnel = "\"\(slice.tunnelDevice)\""
-    imports = (slice.imports ?? []).filter { !$0.targets.isEmpty }.sorted { $0.port < $1.port }
+    imports = (slice.imports ?? []).filter { !$0.targets.isEmpty && !$0.sessions.isSticky }.sorted {
+      $0.port < $1.port
+    }
   }
 
   private var fromPods: String { "\(slice.family.nftMatch) \(Self.local)" }
@@ -37,8 +41,10 @@ struct GatewayTranslation {
   var chains: [(name: String, rule: String)] {
     imports.map { item in
       let count = item.targets.count
+      // A UDP flow outlives its gateway, and the next one should choose alike.
       let choice =
-        item.isSticky ? "jhash \(ip) saddr mod \(count) seed 0x53" : "numgen random mod \(count)"
+        item.transport == .udp
+        ? "jhash \(ip) saddr . udp sport mod \(count) seed 0x53" : "numgen random mod \(count)"
       let targets = item.targets.enumerated().map { "\($0) : \($1.address) . \($1.port)" }
       return (
         chainName(item.port),
@@ -48,13 +54,24 @@ struct GatewayTranslation {
     }
   }
 
-  /// A UDP client may send from one port for ever. In another zone the kernel picks its target again.
-  var tracking: [String] {
-    let zones = imports.filter { $0.transport == .udp }.map {
-      "\($0.port) : \(UInt16(truncatingIfNeeded: StableHash.of("\($0.targets)")))"
+  /// Returns the table for the imports with an affinity. It is apart, so that its sets outlast each change of the other rules.
+  static func sessions(_ slices: [SlicePart]) -> NFTable {
+    var (table, entries) = (NFTable("starling-sessions"), [[NFTerm]]())
+    for slice in slices {
+      for item in slice.imports ?? [] where item.sessions.isSticky && !item.targets.isEmpty {
+        let name = "import-\(slice.key)-\(item.port)"
+        let choice = EndpointChoice(
+          name: name, family: slice.family, transport: item.transport, targets: item.targets,
+          sessions: item.sessions)
+        table.chains.append(NFTable.Chain(name, rules: choice.rules))
+        entries.append(
+          [.notFrom(prefix: GatewayDevice.namePrefix), .notFrom(prefix: KernelReader.devicePrefix)]
+            + [choice.match, .port(item.port), .jump(name)])
+      }
     }
-    guard !zones.isEmpty else { return [] }
-    return ["\(fromPods) ct original zone set udp dport map { \(zones.joined(separator: ", ")) }"]
+    guard !entries.isEmpty else { return table }
+    table.chains.append(NFTable.Chain("imports", .nat, .prerouting, priority: -100, rules: entries))
+    return table
   }
 
   /// Returns the rules for the prerouting chain.

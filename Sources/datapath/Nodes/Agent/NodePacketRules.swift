@@ -31,7 +31,7 @@ public enum NodePacketRules {
         let translation = GatewayTranslation(slice)
         sets += self.sets(slice, endpoints, [])
         sets += translation.chains.map { "  chain \($0.name) {\n    \($0.rule)\n  }\n" }
-        tracking += endpoints.tracking + translation.tracking
+        tracking += endpoints.tracking
         prerouting += translation.prerouting(endpoints)
         postrouting += translation.postrouting
         forward += translation.forward

@@ -13,6 +13,9 @@ public struct NodePlan: Hashable, Sendable {
   public var members: [MemberRules] = []
   /// The access filters, for the same namespace; empty without any.
   public var accessRules: AccessScript
+  /// The imports with an affinity, for the same namespace.
+  public var sessionRules: NFTable
+  public var flowTargets: FlowTargets
   /// The rules for the node's own namespace.
   public var hostRules: NFTable
   public var diversionRules: DiversionRules
@@ -109,6 +112,8 @@ public struct NodePlan: Hashable, Sendable {
       members = document.slices.map { NodePacketRules.members($0, attachments) }
     }
     accessRules = NodePacketRules.access(document, attachments: attachments)
+    sessionRules = GatewayTranslation.sessions(document.translates ? document.slices : [])
+    flowTargets = FlowTargets(document, stranded: stranded)
     link =
       document.role == .gateway
       ? NodeLink()

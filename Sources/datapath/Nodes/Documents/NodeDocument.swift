@@ -91,6 +91,7 @@ extension SlicePart {
       part.endpoints.removeAll { $0.address.family != whole.family }
       for index in (part.imports ?? []).indices {
         part.imports?[index].targets.removeAll { $0.address.family != whole.family }
+        part.imports?[index].sessions.spares.removeAll { $0.address.family != whole.family }
       }
       for index in part.nodes.indices {
         part.nodes[index].behind.removeAll { $0.network.family != whole.family }
@@ -119,14 +120,18 @@ extension SlicePart {
       }
     }
     let imports = imports ?? []
-    if let other = imports.lazy.flatMap(\.targets).first(where: { !cidr.contains($0.address) }) {
+    let imported = imports.lazy.flatMap { $0.targets + $0.sessions.spares }
+    if let other = imported.first(where: { !cidr.contains($0.address) }) {
       throw FieldProblem("\(name): \(other) lies outside of the slice")
     }
     guard Set(imports.map(\.port)).count == imports.count else {
       throw FieldProblem("\(name): imports: two with one port")
     }
     guard diversions.count <= NodeDiversion.limit,
-      diversions.allSatisfy({ max($0.targets.count, $0.local.count) <= NodeDiversion.endpointLimit }
+      diversions.allSatisfy({
+        max($0.targets.count, $0.local.count, $0.sessions.spares.count)
+          <= NodeDiversion.endpointLimit
+      }
       )
     else {
       throw FieldProblem(

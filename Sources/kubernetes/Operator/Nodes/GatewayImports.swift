@@ -19,14 +19,14 @@ struct GatewayImport: Hashable, Sendable {
   var key: Key
   /// The selected endpoints of other clusters, ascending.
   var targets: [IPEndpoint]
-  var isSticky: Bool
+  var sessions: Sessions
 
   /// Returns the entry of a NodeNetwork.
   ///
   /// - Parameter number: the gateways' port.
   func entry(at number: UInt16) -> SlicePart.Import {
     var out = SlicePart.Import(
-      port: number, transport: key.transport, targets: targets, isSticky: isSticky)
+      port: number, transport: key.transport, targets: targets, sessions: sessions)
     (out.service, out.servicePort) = (key.service, key.port)
     return out
   }
@@ -41,7 +41,7 @@ struct GatewayImport: Hashable, Sendable {
         guard let service = entry.service, let port = entry.servicePort else { continue }
         out[entry.port] = GatewayImport(
           key: Key(slice: slice.name, service: service, transport: entry.transport, port: port),
-          targets: entry.targets, isSticky: entry.isSticky)
+          targets: entry.targets, sessions: entry.sessions)
       }
     }
     return out
@@ -106,7 +106,11 @@ struct GatewayImports: Sendable {
     ports.filter { $0.value.key.slice == slice }.sorted { $0.key < $1.key }.map { number, item in
       var item = item
       // The slice's range may have changed since the port was written.
-      item.targets.removeAll { target in !ranges.contains { $0.contains(target.address) } }
+      func isOutside(_ target: IPEndpoint) -> Bool {
+        !ranges.contains { $0.contains(target.address) }
+      }
+      item.targets.removeAll(where: isOutside)
+      item.sessions.spares.removeAll(where: isOutside)
       return item.entry(at: number)
     }
   }

@@ -75,9 +75,13 @@ struct GatewayPath: PathPlanner {
     }
     let isDue = deadline.map { $0 <= pass.now } ?? false
     guard isDue || isTouched || !pass.services.planned.isEmpty else { return .nothing }
+    var wanted = Array(pass.services.gatewayImports.values.joined())
+    // The CRDs are upgraded together, and the API server refuses a field that its schema lacks.
+    for index in wanted.indices where !pass.objects.isServed(.nodeTables) {
+      wanted[index].sessions = wanted[index].sessions.withoutNewFields
+    }
     let hasChanged = imports.update(
-      Array(pass.services.gatewayImports.values.joined()),
-      written: GatewayImport.written(in: pass.written.parts), now: pass.now)
+      wanted, written: GatewayImport.written(in: pass.written.parts), now: pass.now)
     return hasChanged || isTouched ? .all : .nothing
   }
 

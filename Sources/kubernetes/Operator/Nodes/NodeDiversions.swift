@@ -46,18 +46,33 @@ struct NodeDiversions: Sendable {
 
   /// Returns the diversions of a service, with all their endpoints.
   func all(of service: ServiceName, in slice: String) -> [NodeDiversion] {
-    (entries[service] ?? []).map(\.diversion).filter { $0.slice == slice }.map {
-      NodeDiversion(
+    all(of: service) { $0.slice == slice }
+  }
+
+  private func all(of service: ServiceName, where isWanted: (Diversion) -> Bool) -> [NodeDiversion]
+  {
+    (entries[service] ?? []).map(\.diversion).filter(isWanted).map {
+      let targets = $0.permille > 0 ? $0.targets : []
+      let spares = Set($0.holders).subtracting(targets).sorted()
+      return NodeDiversion(
         service: service, clusterIP: IPEndpoint($0.address, port: $0.port), transport: $0.transport,
-        permille: $0.permille, isSticky: $0.isSticky, targets: $0.permille > 0 ? $0.targets : [],
-        local: $0.local)
+        permille: $0.permille,
+        sessions: Sessions(affinitySeconds: $0.affinitySeconds, spares: spares),
+        targets: targets, local: $0.local)
     }
   }
 
-  /// Returns the diversions of a slice for the NodeNetwork of a node that needs copies.
+  /// Returns the diversions of a slice for the NodeNetwork of a node that needs copies. An older agent keeps no
+  /// sessions, so it leaves them to kube-proxy where it can.
   func copies(of slice: String, for node: String) -> [NodeDiversion] {
-    let listed = entries.keys.sorted().flatMap { all(of: $0, in: slice) }
+    let listed = entries.keys.sorted().flatMap { service in
+      all(of: service) { $0.slice == slice && !$0.isOnlyForSessions }
+    }
     let most = NodeDiversion.listLength(count: listed.count, room: Self.endpointLimit)
-    return listed.prefix(NodeDiversion.limit).map { $0.sample(most, for: node) }
+    return listed.prefix(NodeDiversion.limit).map {
+      var copy = $0.sample(most, for: node)
+      copy.sessions = copy.sessions.withoutNewFields
+      return copy
+    }
   }
 }

@@ -28,6 +28,9 @@ struct BorrowedEndpoints {
   private enum Listing: Comparable {
     /// Only its object exists, which shows that another cluster could take over.
     case withheld
+    /// kube-proxy never chooses it, and keeps its UDP flows. It ends each flow whose endpoint is not listed as serving
+    /// (kubernetes/kubernetes, `CleanStaleEntries` in `pkg/proxy/conntrack/cleanup.go`).
+    case held
     /// kube-proxy uses it, together with terminating Pods, once the Service has no ready endpoint.
     case reserve
     case ready
@@ -163,7 +166,8 @@ struct BorrowedEndpoints {
   private mutating func planPort(_ index: Int) {
     let port = ports[index]
     let exports = remote.filter { Self.match(port, in: $0) != nil }
-    guard !exports.isEmpty else { return unmatched.append("\(port.number ?? 0)/\(port.transport)") }
+    if exports.isEmpty { unmatched.append("\(port.number ?? 0)/\(port.transport)") }
+    guard !exports.isEmpty || affinitySeconds != nil else { return }
     let ready = ownTargets(index, where: \.isReady)
     let own =
       ready.isEmpty ? ownTargets(index) { $0.isTerminating && $0.isServing != false } : ready
@@ -183,13 +187,25 @@ struct BorrowedEndpoints {
     {
       statements.insert(OutsideClients.unserved(by: input.own))
     }
+    let hasSessions = input.gateways == nil && (port.transport == "UDP" || affinitySeconds != nil)
+    let holders = hasSessions ? targets(of: current, among: exports, port, withSpares: true) : []
+    // Cilium has no flows to keep, and some of its releases choose any endpoint that serves (`ParseEndpointSliceV1`).
+    for target in holders where port.transport == "UDP" && !isProxyReplaced {
+      add(target, index, as: .held)
+    }
     let localShare = current.shares.first { $0.cluster == cluster }?.count ?? 0
-    divert(port, from: own, keeping: localShare, to: selected)
+    divert(port, from: own, keeping: localShare, to: selected, holders: holders)
   }
 
+  private var affinitySeconds: Int? { input.own.clientIPAffinitySeconds }
+
+  /// A Service with an affinity always has a diversion, so that nodes know its clients when the shares change. A stand-in
+  /// needs none: it has no Pods, and kube-proxy places all of its clients.
+  ///
   /// - Parameter share: the number of own endpoints that the policy selects.
   private mutating func divert(
-    _ port: K8s.Service.Port, from own: [IPEndpoint], keeping share: Int, to selected: [IPEndpoint]
+    _ port: K8s.Service.Port, from own: [IPEndpoint], keeping share: Int, to selected: [IPEndpoint],
+    holders: [IPEndpoint]
   ) {
     guard input.gateways == nil, !isRouted, let number = port.number,
       let transport = TransportProtocol(rawValue: port.transport)
@@ -197,15 +213,18 @@ struct BorrowedEndpoints {
     for address in input.own.clusterIPs {
       let far = selected.filter { $0.address.family == address.family }.sorted()
       let near = own.filter { $0.address.family == address.family }
-      guard !far.isEmpty else { continue }
+      let isLasting = affinitySeconds != nil && !input.own.isStandIn
+      guard !far.isEmpty || (isLasting && !near.isEmpty) else { continue }
+      let kept = holders.filter { isLasting && $0.address.family == address.family }
       let permille = Diversion.permille(
         selected: (share, far.count), listed: (near.count, sharesLoad ? far.count : 0))
       diversions.append(
         Diversion(
           slice: input.slice.name, address: address, transport: transport, port: number,
           permille: near.isEmpty ? 1000 : permille,
-          isSticky: input.own.clientIPAffinitySeconds != nil, targets: far,
-          local: sharesLoad ? near : [], isHandover: near.isEmpty))
+          affinitySeconds: affinitySeconds, targets: far, holders: kept.sorted(),
+          local: sharesLoad && !far.isEmpty ? near : [], isHandover: near.isEmpty && !isLasting,
+          isOnlyForSessions: isLasting && (near.isEmpty || far.isEmpty)))
     }
   }
 
@@ -224,11 +243,17 @@ struct BorrowedEndpoints {
   }
 
   private func targets(
-    of selection: EndpointSelection, among exports: [ServiceExport], _ own: K8s.Service.Port
+    of selection: EndpointSelection, among exports: [ServiceExport], _ own: K8s.Service.Port,
+    withSpares: Bool = false
   ) -> [IPEndpoint] {
-    exports.flatMap { export -> [IPEndpoint] in
+    let kept = affinitySeconds == nil ? [] : input.parts.listedAsReady
+    return exports.flatMap { export -> [IPEndpoint] in
       guard let port = Self.match(own, in: export) else { return [] }
-      let found = selection.endpoints(of: export.cluster, among: export.endpoints).compactMap {
+      let endpoints =
+        withSpares
+        ? selection.holders(in: export.cluster, among: export.endpoints)
+        : selection.endpoints(of: export.cluster, among: export.endpoints, keeping: kept)
+      let found = endpoints.compactMap {
         endpoint in dialled(port, endpoint, export).map { IPEndpoint(endpoint.address, port: $0) }
       }
       guard let gateways = input.gateways else { return found }
@@ -330,10 +355,11 @@ struct BorrowedEndpoints {
   private static func json(_ backend: Backend) -> JSON {
     .object([
       "addresses": [.string("\(backend.address)")],
-      "conditions": [
+      "conditions": .object([
         "ready": .bool(backend.listing == .ready), "serving": true,
-        "terminating": .bool(backend.listing == .reserve),
-      ],
+        // Envoy Gateway ignores `ready` if both others are set (`getIREndpointsFromEndpointSlice`).
+        "terminating": backend.listing == .held ? nil : .bool(backend.listing == .reserve),
+      ]),
       "hostname": backend.hostname.map { .string($0) },
     ])
   }

@@ -15,16 +15,20 @@ struct Diversion: Hashable, Sendable {
   var port: UInt16
   /// The diverted share, from 0 to 1000.
   var permille: Int
-  /// True if the Service has the affinity `ClientIP`.
-  var isSticky: Bool
+  /// The timeout of the Service's affinity `ClientIP`.
+  var affinitySeconds: Int?
   /// The selected endpoints of other clusters in the family of `address`, ascending.
   var targets: [IPEndpoint]
+  /// With an affinity: the endpoints of other clusters that keep their clients, ascending. They include `targets`.
+  var holders: [IPEndpoint] = []
   /// The Service's own serving endpoints, ascending, for clients outside of the slice. Empty if kube-proxy sends no
   /// connection to `targets`.
   var local: [IPEndpoint] = []
   /// True if no own Pod serves, so that kube-proxy gets `targets`. Nodes then only go on with an earlier diversion, until
   /// kube-proxy has caught up.
   var isHandover = false
+  /// True if kube-proxy alone would give the right shares.
+  var isOnlyForSessions = false
 
   func hasPort(of other: Diversion) -> Bool {
     (address, transport, port) == (other.address, other.transport, other.port)

@@ -42,6 +42,15 @@ struct EndpointParts {
     }
   }
 
+  /// The addresses that kube-proxy has as ready from our EndpointSlices. It keeps a client's affinity only to those
+  /// (kubernetes/kubernetes, `writeServiceToEndpointRules` in `pkg/proxy/iptables/proxier.go`).
+  var listedAsReady: Set<IPAddress> {
+    let written = index.made(for: service).filter { $0.type == .endpointSlices }
+      .compactMap { objects[$0] }.filter { $0.labels[ObjectNames.serviceName] != nil }
+    return Set(
+      written.flatMap { K8s.EndpointSlice($0).endpoints }.filter(\.isReady).compactMap(\.address))
+  }
+
   /// Returns the number of the existing EndpointSlice that lists each address.
   private func partNumbers(ofObjectsNamed prefix: String) -> [IPAddress: Int] {
     var out: [IPAddress: Int] = [:]

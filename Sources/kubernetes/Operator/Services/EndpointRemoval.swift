@@ -4,7 +4,7 @@ internal import NodeObjects
 
 /// Finds the requests that must not wait: until they are sent, clients call an endpoint that may be dead.
 enum EndpointRemoval {
-  /// Returns true if the requests for one service take a ready endpoint out of its EndpointSlices.
+  /// Returns true if the requests for one service take an endpoint that is ready, or serves, out of its EndpointSlices.
   static func isAmong(
     _ actions: [ObjectDiffer.Action], for desired: [DesiredObject], _ objects: ClusterObjects
   ) -> Bool {
@@ -12,8 +12,9 @@ enum EndpointRemoval {
       guard action.id.type == .endpointSlices, let written = objects[action.id] else {
         return false
       }
-      let wanted = desired.first { $0.id == action.id }.map { ready(in: $0.object) } ?? []
-      return !ready(in: written).isSubset(of: wanted)
+      let old = addresses(in: written)
+      let new = addresses(in: desired.first { $0.id == action.id }?.object)
+      return !old.ready.isSubset(of: new.ready) || !old.serving.isSubset(of: new.serving)
     }
   }
 
@@ -21,13 +22,20 @@ enum EndpointRemoval {
   static func isBetween(_ written: [SlicePart], and planned: [SlicePart]) -> Bool {
     func targets(_ parts: [SlicePart]) -> [IPEndpoint] {
       parts.flatMap {
-        ($0.imports ?? []).flatMap(\.targets) + $0.diversions.flatMap { $0.targets + $0.local }
+        ($0.imports ?? []).flatMap { $0.targets + $0.sessions.spares }
+          + $0.diversions.flatMap { $0.targets + $0.local }
       }
     }
     return !Set(targets(planned)).isSuperset(of: targets(written))
   }
 
-  private static func ready(in object: KubernetesObject) -> Set<IPAddress> {
-    Set(K8s.EndpointSlice(object).endpoints.filter(\.isReady).compactMap(\.address))
+  private static func addresses(in object: KubernetesObject?) -> (
+    ready: Set<IPAddress>, serving: Set<IPAddress>
+  ) {
+    let all = object.map { K8s.EndpointSlice($0).endpoints } ?? []
+    return (
+      Set(all.filter(\.isReady).compactMap(\.address)),
+      Set(all.filter { $0.isServing != false }.compactMap(\.address))
+    )
   }
 }

@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// Plans the EndpointSlices of one imported service. Each has the endpoints of one source cluster.
@@ -50,7 +51,11 @@ struct ImportedEndpoints {
         endpoint.ready && !offer.addresses.contains(endpoint.address)
       }
       if !offer.selected.isEmpty {
-        out += objects(source, all.filter { !isSpare($0) }, offer.selected)
+        let spares = all.filter(isSpare).map(\.address)
+        out +=
+          offer.selected.contains { $0.transport == .udp }
+          ? objects(source, all, offer.selected, spares: Set(spares))
+          : objects(source, all.filter { !isSpare($0) }, offer.selected)
       }
       if !offer.others.isEmpty || offer.selected.isEmpty {
         out += objects(source, all, offer.others, isHidden: true)
@@ -64,23 +69,36 @@ struct ImportedEndpoints {
   /// The ports of the service for which endpoints of other clusters are selected.
   var remotePorts: [GatewayImport] {
     let offers = offers(of: service.ports + (slice.dns.ordinaryNames ? renumberedPorts : []))
-    var targets: [GatewayImport.Key: Set<IPEndpoint>] = [:]
+    var found: [GatewayImport.Key: (targets: Set<IPEndpoint>, spares: Set<IPEndpoint>)] = [:]
     for export in service.exports where export.cluster != cluster {
       guard let offer = offers[export.cluster], offer.isKept || canReach(export) else { continue }
-      for endpoint in export.endpoints
-      where endpoint.ready && offer.addresses.contains(endpoint.address) {
+      for endpoint in export.endpoints where endpoint.ready {
         let translated = translated(endpoint.ports.applied(to: export.ports), export)
         for port in endpoint.ports.applied(to: offer.selected) {
           let key = GatewayImport.Key(
             slice: slice.name, service: service.service, transport: port.transport, port: port.port)
-          targets[key, default: []].insert(
-            IPEndpoint(endpoint.address, port: Self.dialled(port, translated)))
+          let target = IPEndpoint(endpoint.address, port: Self.dialled(port, translated))
+          if offer.addresses.contains(endpoint.address) {
+            found[key, default: ([], [])].targets.insert(target)
+          } else if port.transport == .udp || affinitySeconds != nil {
+            found[key, default: ([], [])].spares.insert(target)
+          }
         }
       }
     }
-    return targets.sorted { $0.key < $1.key }.map {
-      GatewayImport(key: $0, targets: $1.sorted(), isSticky: service.sessionAffinity != .none)
+    return found.filter { !$1.targets.isEmpty }.sorted { $0.key < $1.key }.map {
+      GatewayImport(
+        key: $0, targets: $1.targets.sorted(),
+        sessions: Sessions(affinitySeconds: affinitySeconds, spares: $1.spares.sorted()))
     }
+  }
+
+  private var affinitySeconds: Int? {
+    if case .clientIP(let seconds) = service.sessionAffinity { seconds } else { nil }
+  }
+
+  private var division: EndpointParts {
+    EndpointParts(service: service.service, objects: objects, index: index)
   }
 
   /// Whether a written EndpointSlice gives this cluster's endpoints to kube-proxy.
@@ -118,6 +136,7 @@ struct ImportedEndpoints {
   /// is reached there, even if this cluster exports other ports.
   private func offers(of ports: [ServicePort]) -> [String: Offer] {
     let whole = EndpointSelection(service, in: slice, reachability: reachability)
+    let kept = affinitySeconds == nil ? [] : division.listedAsReady
     let none = Offer(isKept: whole.keptLast)
     var out = Dictionary(
       service.exports.map { ($0.cluster, none) }, uniquingKeysWith: { a, _ in a })
@@ -138,7 +157,8 @@ struct ImportedEndpoints {
       for case (let export, let port?) in zip(service.exports, offered) {
         if selection.shares.contains(where: { $0.cluster == export.cluster }) {
           out[export.cluster]?.addresses.formUnion(
-            selection.endpoints(of: export.cluster, among: export.endpoints).map(\.address))
+            selection.endpoints(of: export.cluster, among: export.endpoints, keeping: kept).map(
+              \.address))
           out[export.cluster]?.selected.append(port)
         } else {
           out[export.cluster]?.others.append(port)
@@ -159,12 +179,14 @@ struct ImportedEndpoints {
 
   /// Returns the EndpointSlices of some endpoints of one exporter.
   ///
-  /// - Parameter isHidden: true if kube-proxy must not use them. kube-proxy ignores the update that removes the label
-  ///   `kubernetes.io/service-name`, and would keep the old endpoints. So hidden objects have other names, and the
-  ///   visible objects are deleted.
+  /// - Parameters:
+  ///   - isHidden: true if kube-proxy must not use them. kube-proxy ignores the update that removes the label
+  ///     `kubernetes.io/service-name`, and would keep the old endpoints. So hidden objects have other names, and the
+  ///     visible objects are deleted.
+  ///   - spares: those that keep only their UDP flows. The copies list them as terminating Pods that still serve.
   private func objects(
     _ source: Source, _ endpoints: [ServiceEndpoint], _ offered: [ServicePort],
-    isHidden: Bool = false
+    isHidden: Bool = false, spares: Set<IPAddress> = []
   ) -> [DesiredObject] {
     var labels = [
       ObjectNames.slice: slice.name, MCS.serviceNameLabel: service.service.name,
@@ -185,14 +207,19 @@ struct ImportedEndpoints {
     }
     let copies = DerivedEndpoints(service: service.service, slice: slice.name, owner: source.owner)
     return parts(endpoints, of: source.export, isHidden: isHidden).flatMap { part in
-      let members: [String: JSON?] = [
+      let used = part.endpoints.filter { !spares.contains($0.address) }
+      var members: [String: JSON?] = [
         "addressType": ImportPlanner.name(part.family), "ports": ports(part.ports),
-        "endpoints": .array(part.endpoints.map { Self.endpoint($0) }),
+        "endpoints": .array(used.map { Self.endpoint($0) }),
       ]
       let object = DesiredObject(
         .endpointSlices, part.key, labels: labels, members, owner: source.owner)
       guard !isHidden, source.derived != nil else { return [object] }
       let suffix = String(part.key.name.dropFirst(service.service.name.count + 1))
+      if !spares.isEmpty {
+        members["endpoints"] = .array(
+          part.endpoints.map { Self.endpoint($0, isSpare: spares.contains($0.address)) })
+      }
       return [object, copies.object(suffix, members)]
     }
   }
@@ -237,10 +264,11 @@ struct ImportedEndpoints {
 
   /// Returns an entry of an EndpointSlice. kube-proxy treats an absent `serving` as true, and would keep sending a
   /// client's datagrams to the endpoint until the entry is removed, some time after the Pod has ended.
-  static func endpoint(_ endpoint: ServiceEndpoint) -> JSON {
-    .object([
+  static func endpoint(_ endpoint: ServiceEndpoint, isSpare: Bool = false) -> JSON {
+    let usual: JSON = endpoint.ready ? ["ready": true] : ["ready": false, "serving": false]
+    return .object([
       "addresses": [.string("\(endpoint.address)")],
-      "conditions": endpoint.ready ? ["ready": true] : ["ready": false, "serving": false],
+      "conditions": isSpare ? ["ready": false, "serving": true, "terminating": true] : usual,
       "hostname": endpoint.hostname.isEmpty ? nil : .string(endpoint.hostname),
     ])
   }
@@ -278,8 +306,7 @@ struct ImportedEndpoints {
         Self.name(baseName ?? service.service.name, from: export.cluster)
         + "-\(kind.name)-\(isHidden ? "x" : "")"
       let endpoints = all.filter { kind == Kind(family: $0.address.family, ports: $0.ports) }
-      out += EndpointParts(service: service.service, objects: objects, index: index)
-        .divide(endpoints, prefix: prefix, address: \.address)
+      out += division.divide(endpoints, prefix: prefix, address: \.address)
         .map { Part(key: $0, family: kind.family, ports: kind.ports, endpoints: $1) }
     }
     return out

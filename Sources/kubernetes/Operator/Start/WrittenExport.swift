@@ -98,7 +98,8 @@ struct WrittenExport: Sendable {
     var out: [IPAddress: ServiceEndpoint] = [:]
     for item in imports {
       let key = ServicePort(port: item.key.port, transport: item.key.transport).key
-      for target in item.targets where ranges.contains(where: { $0.contains(target.address) }) {
+      for target in item.targets + item.sessions.spares
+      where ranges.contains(where: { $0.contains(target.address) }) {
         out[target.address, default: ServiceEndpoint(address: target.address)].ports.numbers[key] =
           target.port
       }

@@ -33,7 +33,8 @@ enum TableEntry: Hashable, Sendable {
   }
 
   fileprivate var endpoints: [IPEndpoint] {
-    if case .diversion(let diversion) = self { diversion.targets + diversion.local } else { [] }
+    guard case .diversion(let diversion) = self else { return [] }
+    return diversion.targets + diversion.local + diversion.sessions.spares
   }
 }
 

@@ -1,4 +1,4 @@
-internal import Base
+public import Base
 
 /// The endpoints that serve a name now, and why.
 ///
@@ -82,18 +82,28 @@ public struct EndpointSelection: Hashable, Sendable {
   /// Returns the selected ones of a cluster's endpoints, in their order.
   ///
   /// Rendezvous hashing chooses a part: it stays while others come and go, and differs between importing clusters.
-  public func endpoints(of cluster: String, among all: [ServiceEndpoint]) -> [ServiceEndpoint] {
+  ///
+  /// - Parameter keeping: the addresses that come first, so that a new endpoint does not take their place.
+  public func endpoints(
+    of cluster: String, among all: [ServiceEndpoint], keeping: Set<IPAddress> = []
+  ) -> [ServiceEndpoint] {
     guard let share = shares.first(where: { $0.cluster == cluster }) else { return [] }
     let ready = all.filter(\.ready)
     guard share.count < share.ready else { return ready }
     let seed = StableHash.of(local)
     let best = Set(
       Dictionary(grouping: ready.map(\.address), by: \.family).values.flatMap { addresses in
-        addresses.map { (StableHash.mix(seed ^ UInt64(truncatingIfNeeded: $0.value)), $0) }.sorted(
-          by: <
-        ).prefix(share.count).map(\.1)
+        addresses.map { address -> (Int, UInt64, IPAddress) in
+          let hash = StableHash.mix(seed ^ UInt64(truncatingIfNeeded: address.value))
+          return (keeping.contains(address) ? 0 : 1, hash, address)
+        }.sorted(by: <).prefix(share.count).map(\.2)
       })
     return ready.filter { best.contains($0.address) }
+  }
+
+  /// Returns the endpoints of a cluster that keep their sessions: all ready ones, while the cluster has a share.
+  public func holders(in cluster: String, among all: [ServiceEndpoint]) -> [ServiceEndpoint] {
+    shares.contains { $0.cluster == cluster } ? all.filter(\.ready) : []
   }
 
   /// One text for each cluster: `b 67% (spillover to region)`.

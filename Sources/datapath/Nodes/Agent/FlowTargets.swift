@@ -1,0 +1,56 @@
+public import Base
+public import Netlink
+internal import NodeObjects
+internal import Slices
+
+/// Says which UDP flows the agent has sent to an endpoint that no longer serves them.
+///
+/// The kernel translates as it did first for as long as a client sends from one port, and a UDP client may do so for ever.
+public struct FlowTargets: Hashable, Sendable {
+  private struct Way: Hashable, Sendable {
+    var port: UInt16
+    var target: IPEndpoint
+  }
+
+  /// At a gateway that translates: the ranges of its slices, and the ways into them.
+  private var ranges: [IPPrefix] = []
+  private var open: Set<Way> = []
+  /// At a node: the range of each slice without a gateway, keyed by its diverted addresses. kube-proxy ends all other flows.
+  private var closed: [IPEndpoint: IPPrefix] = [:]
+
+  public init() {}
+
+  /// - Parameter stranded: see `GatewayProbes.stranded`.
+  init(_ document: NodeDocument, stranded: Set<String>) {
+    for slice in document.slices where document.translates {
+      ranges.append(slice.cidr)
+      for item in slice.imports ?? [] where item.transport == .udp {
+        open.formUnion(
+          (item.targets + item.sessions.spares).map { Way(port: item.port, target: $0) })
+      }
+    }
+    for slice in document.slices where stranded.contains(slice.name) {
+      for diversion in slice.diversions where diversion.transport == .udp {
+        closed[diversion.clusterIP] = slice.cidr
+      }
+    }
+  }
+
+  /// Returns the families in which a flow may be outdated.
+  ///
+  /// - Parameter old: what the flows were last compared with.
+  public func families(after old: FlowTargets) -> Set<IPAddress.Family> {
+    let hasLost = ranges != old.ranges || !open.isSuperset(of: old.open)
+    let affected = (hasLost ? ranges : []) + (closed == old.closed ? [] : Array(closed.values))
+    return Set(affected.map(\.network.family))
+  }
+
+  public func outdates(_ flow: DatagramFlow) -> Bool {
+    if let range = closed[IPEndpoint(flow.destination, port: flow.port)] {
+      return range.contains(flow.target)
+    }
+    return ranges.contains { $0.contains(flow.target) && !$0.contains(flow.destination) }
+      && !open.contains(
+        Way(port: flow.port, target: IPEndpoint(flow.target, port: flow.targetPort)))
+  }
+}
