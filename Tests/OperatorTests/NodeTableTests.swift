@@ -15,13 +15,13 @@ import Testing
   private struct Effect: Equatable {
     var nodes: Set<Neighbour>
     var diversions: Set<NodeDiversion>
-    var filter: AccessScript
+    var filter: String
 
     init(_ large: LargeWorld, on node: String = "node1") throws {
       let document = try #require(try large.world.document(of: .node(node)))
       nodes = Set(document.slices.flatMap(\.nodes))
       diversions = Set(document.slices.flatMap(\.diversions))
-      filter = NodePlan(document, nodeMTU: 1_500, dead: [:], attachments: []).accessRules
+      filter = NodePlan(document, nodeMTU: 1_500, dead: [:], attachments: []).accessRules.text
     }
   }
 
@@ -57,7 +57,7 @@ import Testing
       #expect(try Effect(shared) == Effect(copied))
     }
     let own = try Effect(shared)
-    #expect(own.diversions.count == 12 && own.filter.text.contains("10.11.32.91"))
+    #expect(own.diversions.count == 12 && own.filter.contains("10.11.32.91"))
     // A peer of an earlier release keeps no tables.
     copied.world.objects[.nodeTables] = nil
     copied.world.restart()

@@ -41,12 +41,12 @@ actor NodeAcknowledger {
   }
 
   /// Takes the document that follows from the objects of the last `observe`.
-  func expect(_ composition: NodeComposer.Composition, digest: String) {
+  func expect(_ composition: NodeComposer.Composition) {
     slices = composition.slices
     guard let generation = composition.generation, written?.generation ?? 0 < generation else {
       return
     }
-    pending = pending.suffix(63) + [(generation, digest)]
+    pending = pending.suffix(63) + [(generation, NodeStatus.digest(ofDocument: composition.bytes))]
     rest?.cancel()
   }
 

@@ -73,8 +73,8 @@ public struct NodeFeed: Service, Sendable {
   /// What one round leaves for the next.
   private struct Progress {
     var composer: NodeComposer
-    /// The document in the file, and its digest.
-    var written: (bytes: [UInt8], digest: String)?
+    /// The document in the file.
+    var written: [UInt8]?
     /// The services in the file beside the gateway's plan, and the `Neighbourhood.version` that they follow.
     var told: (bytes: [UInt8], version: Int)?
     var awaited: [String] = []
@@ -105,9 +105,7 @@ public struct NodeFeed: Service, Sendable {
     }
     let acknowledgements = Task { await acknowledger?.run() }
     var progress = Progress(composer: composer)
-    progress.written = (try? Files.read(path, limit: Self.limit).bytes).map {
-      ($0, NodeStatus.digest(ofDocument: $0))
-    }
+    progress.written = try? Files.read(path, limit: Self.limit).bytes
     for await _ in wakeUps.cancelOnGracefulShutdown() {
       try? await Task.sleep(for: Self.interval)
       let snapshot = await watch.objects { changes.withLock { $0.drain() } }
@@ -147,12 +145,10 @@ public struct NodeFeed: Service, Sendable {
       }
       guard let document else { return true }
       try tell(&progress)
-      let kept = progress.written.flatMap { $0.bytes == document.bytes ? $0.digest : nil }
-      let digest = kept ?? NodeStatus.digest(ofDocument: document.bytes)
-      await acknowledger?.expect(document, digest: digest)
-      guard kept == nil else { return true }
+      await acknowledger?.expect(document)
+      guard progress.written != document.bytes else { return true }
       try Self.write(document.bytes, to: path)
-      (progress.written, progress.complaint) = ((document.bytes, digest), "")
+      (progress.written, progress.complaint) = (document.bytes, "")
       logger.info("document written", metadata: ["path": "\(path)"])
       return true
     } catch {

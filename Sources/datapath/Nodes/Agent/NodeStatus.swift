@@ -33,7 +33,7 @@ public struct NodeStatus: Hashable, Sendable {
 
   /// Identifies a document. Not for security: a process that can write one file can write both.
   public static func digest(ofDocument bytes: [UInt8]) -> String {
-    String(StableHash.of(String(decoding: bytes, as: UTF8.self)), radix: 16)
+    String(StableHash.of(bytes: bytes), radix: 16)
   }
 
   public init(_ json: JSON) {

@@ -24,9 +24,11 @@ public struct NodeComposer: Sendable {
     public var slices: [String]
   }
 
-  private struct Place: Hashable, Sendable {
-    var address: IPEndpoint
-    var transport: TransportProtocol
+  private struct Surrounded: Equatable, Sendable {
+    var lists: [[Neighbour]]
+    var blocks: [IPPrefix?]
+    var underlay: IPAddress
+    var own: [IPAddress]
   }
 
   private struct Filtered: Equatable, Sendable {
@@ -36,9 +38,27 @@ public struct NodeComposer: Sendable {
   }
 
   private struct Diverted: Equatable, Sendable {
-    var diversion: NodeDiversion
+    var diversions: [NodeDiversion]
     var slice: String
     var most: Int
+    /// The first place for which there is no room.
+    var end: Rank?
+  }
+
+  /// Diversions that only note clients are the first to be left out.
+  private struct Rank: Comparable, Sendable {
+    var isIdle: Bool
+    var address: IPEndpoint
+
+    init(_ diversion: NodeDiversion) {
+      isIdle =
+        diversion.targets.isEmpty && diversion.local.isEmpty && diversion.sessions.spares.isEmpty
+      address = diversion.clusterIP
+    }
+
+    static func < (a: Self, b: Self) -> Bool {
+      a.isIdle == b.isIdle ? a.address < b.address : b.isIdle
+    }
   }
 
   /// The endpoints of a slice's diversions together. Each is a rule in the kernel.
@@ -62,9 +82,11 @@ public struct NodeComposer: Sendable {
   private var tables = NodeTables()
   /// The last spec of the node that agreed with the tables.
   private var accepted: (spec: NodeNetworkSpec, generation: Int64)?
-  private var nodes = Memo<IPAddress, Neighbour, [UInt8]>()
+  /// The text of each other node, keyed by slice.
+  private var nodes: [String: Memo<IPAddress, Neighbour, [UInt8]>] = [:]
   private var outbound = Memo<String, Filtered, [UInt8]>()
-  private var diversions = Memo<Place, Diverted, (NodeDiversion, [UInt8])?>()
+  private var neighbours = Memo<String, Surrounded, ([Neighbour], [[UInt8]])>()
+  private var diversions = Memo<String, Diverted, ([NodeDiversion], [UInt8])>()
 
   /// Creates a composer that has seen no object.
   ///
@@ -129,7 +151,7 @@ public struct NodeComposer: Sendable {
       throw FieldProblem("there are more than \(Neighbourhood.limit) nodes")
     }
     defer {
-      nodes.endRound()
+      neighbours.endRound()
       outbound.endRound()
       diversions.endRound()
     }
@@ -145,10 +167,10 @@ public struct NodeComposer: Sendable {
       return
     }
     diversions.forget { input in
-      guard let name = input.diversion.service else { return false }
-      let key = ObjectKey(namespace: name.namespace, name: name.name)
-      return changed.contains(ObjectID(.services, key))
-        || changed.contains(ObjectID(.namespaces, ObjectKey(name: name.namespace)))
+      input.diversions.compactMap(\.service).contains { name in
+        changed.contains(ObjectID(.services, ObjectKey(namespace: name.namespace, name: name.name)))
+          || changed.contains(ObjectID(.namespaces, ObjectKey(name: name.namespace)))
+      }
     }
   }
 
@@ -192,13 +214,14 @@ public struct NodeComposer: Sendable {
     guard cover != nil || !usesTables else { return nil }
     let shared = spec.table == .shared ? cover ?? [] : []
     var out = WrittenPart(part: part)
-    add(cover?.flatMap(\.nodes) ?? neighbourhood.nodes(beside: part), to: &out, at: spec.underlay)
+    add(cover?.map(\.nodes) ?? [neighbourhood.nodes(beside: part)], to: &out, at: spec.underlay)
     if let name = part.rules, let groups = part.access?.callingGroups, spec.table == .shared {
       guard let rules = tables.rules[name] else { return nil }
       out.part.access?.outbound += rules.rules.openDestinations(for: groups)
       out.outbound = destinations(in: shared, rules, for: groups)
     }
-    let all = part.diversions + shared.flatMap(\.diversions)
+    let lists = [(0, part.diversions)] + shared.map { ($0.number, $0.diversions) }
+    let all = lists.filter { !$1.isEmpty }
     if !all.isEmpty, checksConsent {
       furtherWatches += DiversionConsent.watched
       guard DiversionConsent.watched.allSatisfy({ objects[$0.type] != nil }) else { return nil }
@@ -229,27 +252,28 @@ public struct NodeComposer: Sendable {
     return texts
   }
 
+  /// - Parameter lists: each with the number of its shard.
   private mutating func add(
-    _ all: [NodeDiversion], to out: inout WrittenPart, _ objects: ClusterObjects
+    _ lists: [(Int, [NodeDiversion])], to out: inout WrittenPart, _ objects: ClusterObjects
   ) {
-    let most = NodeDiversion.listLength(count: all.count, room: Self.diversionRoom)
-    let taken =
-      all.count <= NodeDiversion.limit
-      ? all[...] : all.sorted { $0.clusterIP < $1.clusterIP }.prefix(NodeDiversion.limit)
+    let (count, slice) = (lists.reduce(0) { $0 + $1.1.count }, out.part.name)
+    let most = NodeDiversion.listLength(count: count, room: Self.diversionRoom)
+    let end =
+      count <= NodeDiversion.limit
+      ? nil : lists.flatMap { $1.map(Rank.init) }.sorted()[NodeDiversion.limit]
     out.part.diversions = []
-    for diversion in taken {
-      let place = Place(address: diversion.clusterIP, transport: diversion.transport)
-      let input = Diverted(diversion: diversion, slice: out.part.name, most: most)
-      let found = diversions.output(for: place, input) { [checksConsent, network] in
-        guard !checksConsent || DiversionConsent.allows(diversion, in: input.slice, objects) else {
-          return nil
-        }
-        let sample = diversion.sample(most, for: network ?? "")
-        return (sample, sample.json.bytes)
+    for (shard, list) in lists {
+      let input = Diverted(diversions: list, slice: slice, most: most, end: end)
+      let name = TableShard.name(shard, of: slice)
+      let (samples, text) = diversions.output(for: name, input) { [checksConsent, network] in
+        let samples = list.filter { diversion in
+          end.map { Rank(diversion) < $0 } != false
+            && (!checksConsent || DiversionConsent.allows(diversion, in: slice, objects))
+        }.map { $0.sample(most, for: network ?? "") }
+        return (samples, Array(samples.map(\.json.bytes).joined(separator: [UInt8(ascii: ",")])))
       }
-      guard let (sample, text) = found else { continue }
-      out.part.diversions.append(sample)
-      out.diversions.append(text)
+      out.part.diversions += samples
+      if !samples.isEmpty { out.diversions.append(text) }
     }
   }
 
@@ -263,26 +287,39 @@ public struct NodeComposer: Sendable {
     out.part.gateways = []
     // A flow from elsewhere takes any gateway, also one that is meant for another of them.
     let siblings = part.gateways.map { Neighbour(address: $0.address, underlay: $0.underlay) }
-    add(others + siblings, to: &out, at: spec.underlay)
+    add([others, siblings], to: &out, at: spec.underlay)
     return out
   }
 
   // MARK: Both
 
   /// Adds those that this one can reach.
-  private mutating func add(_ all: [Neighbour], to out: inout WrittenPart, at underlay: IPAddress) {
+  private mutating func add(
+    _ lists: [[Neighbour]], to out: inout WrittenPart, at underlay: IPAddress
+  ) {
     let (block, twin) = (out.part.block, out.part.ipv6Cidr?.embedding(out.part.block))
-    let others = all.filter {
-      $0.underlay != underlay && $0.underlay.family == underlay.family && block.contains($0.address)
-    }
-    for var node in others.withSingleClaims(besides: out.part.endpoints.map(\.address)) {
+    let input = Surrounded(
+      lists: lists, blocks: [block, twin], underlay: underlay,
+      own: out.part.endpoints.map(\.address))
+    var texts = nodes.removeValue(forKey: out.part.name) ?? Memo()
+    let found = neighbours.output(for: out.part.name, input) {
+      var others = lists.joined().filter {
+        $0.underlay != underlay && $0.underlay.family == underlay.family
+          && block.contains($0.address)
+      }.withSingleClaims(besides: input.own)
       // The shards of a slice that has got another block arrive one by one.
-      if !node.behind.allSatisfy({ block.contains($0) || twin?.contains($0) == true }) {
-        node.behind = []
+      for index in others.indices
+      where !others[index].behind.allSatisfy({ block.contains($0) || twin?.contains($0) == true }) {
+        others[index].behind = []
       }
-      out.part.nodes.append(node)
-      out.nodes.append(nodes.output(for: node.address, node) { [node] in node.json.bytes })
+      defer { texts.endRound() }
+      return (
+        others, others.map { node in texts.output(for: node.address, node) { node.json.bytes } }
+      )
     }
+    nodes[out.part.name] = texts
+    out.part.nodes += found.0
+    out.nodes += found.1
   }
 
   private mutating func composition(
@@ -293,6 +330,7 @@ public struct NodeComposer: Sendable {
     let document = try NodeDocument(
       role: role, translates: role == .gateway && spec.gateway != nil, underlay: spec.underlay,
       clusterRanges: ranges, parts: parts.map(\.part))
+    nodes = nodes.filter { name, _ in parts.contains { $0.part.name == name } }
     nodeCount = max(neighbourhood.count, (parts.map(\.nodes.count).max() ?? 0) + 1)
     let head = JSON.object([
       "role": .string(role.rawValue), "translates": document.translates ? true : nil,

@@ -22,8 +22,14 @@ public struct AccessScript: Hashable, Sendable {
   private var objects: Set<String> = []
   private var sets: [String: [IPAddress]] = [:]
   private var chains: [String: [String]] = [:]
-  /// On a node: the number of each destination's chain, keyed by the chain that jumps there.
-  private var jumps: [String: [IPAddress: Int]] = [:]
+  /// On a node: the destinations, keyed by the chain that decides.
+  private var jumps: [String: [Jump]] = [:]
+
+  private struct Jump: Hashable, Sendable {
+    var address: IPAddress
+    /// Of the destination's chain.
+    var number: Int
+  }
 
   /// Creates an empty script.
   public init(_ place: Place) { self.place = place }
@@ -79,7 +85,7 @@ public struct AccessScript: Hashable, Sendable {
     let isTranslated = place == .gateway && direction == .outbound
     let address = isTranslated ? "\(ip) daddr" : "ct original \(ip) daddr"
     let port = isTranslated ? "th dport" : "ct original proto-dst"
-    var (numbers, rules) = ([IPAddress: Int](), [String]())
+    var (listed, rules) = ([Jump](), [String]())
     for (index, destination) in merged(destinations).enumerated() {
       let lines = destination.permits.compactMap { permit in
         match(permit, part, port).map { "\($0)\(counter("\(prefix)/\(permit.rule)")) accept" }
@@ -89,17 +95,17 @@ public struct AccessScript: Hashable, Sendable {
         continue
       }
       chains["\(chain)/\(index)"] = lines
-      // An exporter may list an address twice, and the kernel would refuse the whole script.
-      for address in addresses where address.family == part.family && numbers[address] == nil {
-        numbers[address] = index
+      for address in addresses where address.family == part.family {
+        listed.append(Jump(address: address, number: index))
       }
     }
     if place == .node {
-      jumps[chain] = numbers
+      jumps[chain] = listed
       objects.insert("map inet \(Self.table) \(Self.map(chain)) { type \(part.type) : verdict; }")
       rules.insert("\(address) vmap @\(Self.map(chain))", at: 0)
-    } else if !numbers.isEmpty {
-      rules.insert("\(address) vmap \(Self.list(Self.elements(numbers, chain)))", at: 0)
+    } else if !listed.isEmpty {
+      rules.insert(
+        "\(address) vmap \(Self.list(Self.elements(Self.numbers(listed), chain)))", at: 0)
     }
     objects.insert(
       "set inet \(Self.table) \(chain) { type \(part.type) . \(part.type) . inet_proto . inet_service; flags dynamic, timeout; timeout 1d; size \(AccessCounts.flowLimit); }"
@@ -128,6 +134,23 @@ public struct AccessScript: Hashable, Sendable {
   }
 
   private static func map(_ chain: String) -> String { "\(chain)/to" }
+
+  /// An exporter may list an address twice, and the kernel would refuse the whole script. So the first one counts.
+  private static func numbers(_ jumps: [Jump]) -> [IPAddress: Int] {
+    Dictionary(jumps.lazy.map { ($0.address, $0.number) }) { first, _ in first }
+  }
+
+  /// Returns both lists without most of the addresses that are the same in them.
+  private static func differing(_ old: [Jump], _ new: [Jump]) -> ([Jump], [Jump]) {
+    let head = zip(old, new).prefix { $0 == $1 }.count
+    let tail = zip(old[head...].reversed(), new[head...].reversed()).prefix { $0 == $1 }.count
+    let changed = (old[head...].dropLast(tail) + new[head...].dropLast(tail)).map(\.address)
+    // A sieve of the addresses' last bits is much cheaper than a set of them.
+    var sieve = [Bool](repeating: false, count: 4_096)
+    for address in changed { sieve[Int(address.value & 4_095)] = true }
+    func mayDiffer(_ jump: Jump) -> Bool { sieve[Int(jump.address.value & 4_095)] }
+    return (old.filter(mayDiffer), new.filter(mayDiffer))
+  }
 
   private static func elements(_ numbers: [IPAddress: Int], _ chain: String) -> [String] {
     numbers.sorted { $0.key < $1.key }.map { "\($0) : jump \(chain)/\($1)" }
@@ -188,9 +211,9 @@ public struct AccessScript: Hashable, Sendable {
       lines += ["chain \(name) {"] + (name.contains("/") ? [] : hook) + rules + ["}"]
     }
     lines.append("}")
-    for (chain, numbers) in jumps.sorted(by: { $0.key < $1.key }) {
+    for (chain, listed) in jumps.sorted(by: { $0.key < $1.key }) {
       lines.append("flush map \(table) \(Self.map(chain))")
-      lines += Self.edit("add", Self.map(chain), Self.elements(numbers, chain))
+      lines += Self.edit("add", Self.map(chain), Self.elements(Self.numbers(listed), chain))
     }
     return lines.joined(separator: "\n") + "\n"
   }
@@ -207,9 +230,9 @@ public struct AccessScript: Hashable, Sendable {
         "delete", name, Set(before).subtracting(addresses).sorted().map { "\($0)" })
       lines += Self.edit("add", name, Set(addresses).subtracting(before).sorted().map { "\($0)" })
     }
-    for (chain, numbers) in jumps.sorted(by: { $0.key < $1.key }) {
-      let before = old.jumps[chain] ?? [:]
-      guard before != numbers else { continue }
+    for (chain, listed) in jumps.sorted(by: { $0.key < $1.key }) {
+      let (former, present) = Self.differing(old.jumps[chain] ?? [], listed)
+      let (before, numbers) = (Self.numbers(former), Self.numbers(present))
       let gone = before.filter { numbers[$0.key] != $0.value }.keys.sorted()
       let new = numbers.filter { before[$0.key] != $0.value }
       lines += Self.edit("delete", Self.map(chain), gone.map { "\($0)" })
