@@ -16,6 +16,8 @@ internal import Slices
 package enum StandbyNameServer {
   /// Changes that come closer together than this make one table.
   private static let rest: Duration = .milliseconds(100)
+  /// A large table takes at most a tenth of the time. Only peers change the objects, and they answer while they do.
+  private static let restPerWork = 9
 
   /// Listens once the objects are known, and runs until the task is cancelled.
   ///
@@ -43,11 +45,13 @@ package enum StandbyNameServer {
     for await _ in changes {
       guard let objects = await watch.objects, let imports = versions.first(where: objects.isServed)
       else { continue }
+      let start = ContinuousClock.now
       let services = InheritedServices(objects, imports: imports)
       dns.serve(NamingTable(services, .init(cluster: "", zones: zones)))
+      let work = start.duration(to: .now)
       if !isListening { try await dns.start([address], zones: zones) }
       isListening = true
-      try? await Task.sleep(for: rest)
+      try? await Task.sleep(for: min(max(rest, work * restPerWork), .seconds(5)))
     }
     await dns.stop()
     await watch.stop()
