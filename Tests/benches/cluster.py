@@ -25,7 +25,7 @@ SIZES = {20: Size(20, 500, 50), 200: Size(200, 5_000, 500), 1000: Size(1_000, 25
 PATIENCE = 900
 # A new address waits 3 s for the filters, and a withdrawn one stays for 7 s.
 PACE_SECONDS, TAIL_SECONDS = 4, 8
-IDLE_SECONDS = 30
+IDLE_SECONDS, CALM_SECONDS = 30, 30
 SLICES = ["blue", "amber", "coral", "green", "ivory", "slate"]
 RULES = {"rules": [{"name": "shop", "from": {"cluster": "*", "namespace": "shop"}, "to": {"service": "shop/*"}}]}
 # The manifest of each program that has a memory limit, and the place of that limit.
@@ -192,8 +192,8 @@ class Run:
         time.sleep(IDLE_SECONDS)
         return {name: (total - before[name]) / IDLE_SECONDS for name, total in self._totals().items()}
 
-    def cost(self, change: Callable[[int], None], times: int, idle: dict[str, float]) -> JSON:
-        """Returns the mean cost of a change, less that of idling for as long."""
+    def growth(self, change: Callable[[int], None], times: int) -> tuple[dict[str, float], float]:
+        """Returns what has grown for each change, and the seconds that it took."""
         before, began = self._totals(), time.monotonic()
         for _ in range(times):
             self.changed += 1
@@ -201,7 +201,7 @@ class Run:
             time.sleep(PACE_SECONDS)
         self.settle()
         after, seconds = self._totals(), time.monotonic() - began
-        return {name: round((after[name] - before[name] - idle[name] * seconds) / times, 1) for name in after}
+        return {name: (after[name] - before[name]) / times for name in after}, seconds / times
 
     def replace_local_pod(self, service: int) -> None:
         pod = self.objects.replace_pod(service)
@@ -233,11 +233,15 @@ def measure(size: Size, options: argparse.Namespace, has_six_slices: bool) -> JS
     with synthetic_cluster.control_plane() as cluster, KubernetesLab([cluster.kubeconfig], installed=True) as lab:
         run = Run(size, cluster, lab)
         run.start()
+        # The start leaves timers behind, whose work belongs neither to a change nor to idling.
+        time.sleep(CALM_SECONDS)
+        changes = {"local": run.growth(run.replace_local_pod, options.changes),
+                   "remote": run.growth(run.replace_remote_pod, options.changes)}
         idle = run.idle()
-        out = {
+        out: JSON = {
             "idle_percent": {name[:-3]: round(rate / 10, 2) for name, rate in idle.items() if name.endswith("_ms")},
-            "local": run.cost(run.replace_local_pod, options.changes, idle),
-            "remote": run.cost(run.replace_remote_pod, options.changes, idle),
+            **{kind: {name: round(total - idle[name] * seconds, 1) for name, total in grown.items()}
+               for kind, (grown, seconds) in changes.items()},
             "peak_mib": {name: peak_mib(process) for name, process in run.programs.items()}}
         say(f"{size.nodes} nodes: {cell(out)}")
         if has_six_slices:
