@@ -68,7 +68,7 @@ class Sessions:
     def assert_only_moved(self, gone, before, after):
         self.assertIn(gone, before)
         self.assertNotIn(gone, after)
-        self.assertEqual([new for old, new in zip(before, after) if old != gone], [old for old in before if old != gone])
+        self.assertEqual([(old, new) for old, new in zip(before, after, strict=True) if old not in (gone, new)], [])
 
 
 class OnNodes(Sessions, test_diversions.Case):

@@ -101,6 +101,7 @@ class Run:
         for member, seed in ((b, []), (a, ["--seed", f"{b.address}:{b.gossip_port}"])):
             member.start(lab.cli("token", "create", "--cluster", member.name, *seed).strip())
             member.wait_joined(PATIENCE)
+        assert a.process
         self.programs |= {"peer": a.process, "host": b.process}
 
     def _apply(self, name: str, number: int, namespace: str) -> None:

@@ -11,7 +11,7 @@ import uuid
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
-from .kube import components, programs, world
+from .kube import components, shell, world
 from .kube.cluster import Cluster
 from .kube.traits import Traits
 from .kubernetes_api import API, Kubeconfig
@@ -169,7 +169,7 @@ class Objects:
         batches = (json.dumps({"success": puts[start:start + BATCH]}) for start in range(0, len(puts), BATCH))
         machine = self._cluster.control_plane
         machine.file("/var/log/batches").write_text("\n".join(batches))
-        programs.run(*machine.command("/usr/bin/python3", "-c", LOADER), timeout=900)
+        shell.run(*machine.command("/usr/bin/python3", "-c", LOADER), timeout=900)
 
 
 class Confirmations:

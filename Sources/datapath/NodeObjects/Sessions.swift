@@ -1,7 +1,7 @@
 public import Base
 internal import Slices
 
-/// What a diversion or a gateway's import needs so that open sessions keep their endpoints.
+/// The facts by which a diversion, or a gateway's import, keeps open sessions with their endpoints.
 public struct Sessions: Hashable, Sendable {
   /// How long a client keeps its endpoint after its last new connection; `nil` without the affinity `ClientIP`.
   public var affinitySeconds: Int?
@@ -15,7 +15,7 @@ public struct Sessions: Hashable, Sendable {
 
   public var isSticky: Bool { affinitySeconds != nil }
 
-  /// As far as the schemas of release 0.2.0 can say it.
+  /// The part that the schemas of release 0.2.0 can hold.
   public var withoutNewFields: Sessions {
     Sessions(affinitySeconds: isSticky ? SessionAffinity.defaultTimeoutSeconds : nil)
   }

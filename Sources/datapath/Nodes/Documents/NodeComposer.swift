@@ -41,7 +41,7 @@ public struct NodeComposer: Sendable {
     var diversions: [NodeDiversion]
     var slice: String
     var most: Int
-    /// The first place for which there is no room.
+    /// The first rank that is left out.
     var end: Rank?
   }
 
