@@ -1,5 +1,6 @@
 import Base
 import Kubernetes
+import NodeObjects
 import Slices
 import Testing
 
@@ -94,12 +95,15 @@ import Testing
     export(in: ["b"], affinity)
     weigh(a: 50, b: 50)
     #expect(diversions.map(\.permille) == [500])
-    scale("a", to: 0)
-    #expect(diversions.map(\.permille) == [1000] && diversions.map(\.isHandover) == [false])
     var nodes = NodeDiversions()
     _ = nodes.update(.all, [Self.web: diversions], now: .zero)
-    #expect(
-      nodes.all(of: Self.web, in: "blue").count == 1 && nodes.copies(of: "blue", for: "old").isEmpty
-    )
+    scale("a", to: 0)
+    // A node with copies has only the handover.
+    for (seconds, copies) in [(0, 1), (9, 1), (10, 0), (11, 0)] {
+      _ = nodes.update(.all, [Self.web: diversions], now: Instant.zero + .seconds(seconds))
+      #expect(nodes.all(of: Self.web, in: "blue").map(\.permille) == [1000])
+      #expect(nodes.copies(of: "blue", for: "old").count == copies)
+    }
+    #expect(nodes.deadline == nil)
   }
 }

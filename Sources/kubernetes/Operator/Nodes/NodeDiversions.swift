@@ -34,10 +34,9 @@ struct NodeDiversions: Sendable {
       let new = (all[service] ?? []).compactMap { diversion -> Entry? in
         guard diversion.isHandover else { return Entry(diversion: diversion) }
         let last = old.first { $0.diversion.hasPort(of: diversion) }
-        guard let end = last.map({ $0.end ?? now + Self.handoverTime }), now < end else {
-          return nil
-        }
-        return Entry(diversion: diversion, end: end)
+        let end = last.flatMap { $0.diversion.isHandover ? $0.end : now + Self.handoverTime }
+        if let end, now < end { return Entry(diversion: diversion, end: end) }
+        return diversion.isOnlyForSessions ? Entry(diversion: diversion) : nil
       }
       (entries[service], ends[service]) = (new.isEmpty ? nil : new, new.compactMap(\.end).min())
       return old != new
@@ -46,12 +45,11 @@ struct NodeDiversions: Sendable {
 
   /// Returns the diversions of a service, with all their endpoints.
   func all(of service: ServiceName, in slice: String) -> [NodeDiversion] {
-    all(of: service) { $0.slice == slice }
+    all(of: service) { $0.diversion.slice == slice }
   }
 
-  private func all(of service: ServiceName, where isWanted: (Diversion) -> Bool) -> [NodeDiversion]
-  {
-    (entries[service] ?? []).map(\.diversion).filter(isWanted).map {
+  private func all(of service: ServiceName, where isWanted: (Entry) -> Bool) -> [NodeDiversion] {
+    (entries[service] ?? []).filter(isWanted).map(\.diversion).map {
       let targets = $0.permille > 0 ? $0.targets : []
       let spares = Set($0.holders).subtracting(targets).sorted()
       return NodeDiversion(
@@ -66,7 +64,9 @@ struct NodeDiversions: Sendable {
   /// sessions, so it leaves them to kube-proxy where it can.
   func copies(of slice: String, for node: String) -> [NodeDiversion] {
     let listed = entries.keys.sorted().flatMap { service in
-      all(of: service) { $0.slice == slice && !$0.isOnlyForSessions }
+      all(of: service) {
+        $0.diversion.slice == slice && (!$0.diversion.isOnlyForSessions || $0.end != nil)
+      }
     }
     let most = NodeDiversion.listLength(count: listed.count, room: Self.endpointLimit)
     return listed.prefix(NodeDiversion.limit).map {

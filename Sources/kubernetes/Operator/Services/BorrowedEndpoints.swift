@@ -223,7 +223,7 @@ struct BorrowedEndpoints {
           slice: input.slice.name, address: address, transport: transport, port: number,
           permille: near.isEmpty ? 1000 : permille,
           affinitySeconds: affinitySeconds, targets: far, holders: kept.sorted(),
-          local: sharesLoad && !far.isEmpty ? near : [], isHandover: near.isEmpty && !isLasting,
+          local: sharesLoad && !far.isEmpty ? near : [], isHandover: near.isEmpty,
           isOnlyForSessions: isLasting && (near.isEmpty || far.isEmpty)))
     }
   }

@@ -27,7 +27,7 @@ struct Diversion: Hashable, Sendable {
   /// True if no own Pod serves, so that kube-proxy gets `targets`. Nodes then only go on with an earlier diversion, until
   /// kube-proxy has caught up.
   var isHandover = false
-  /// True if kube-proxy alone would give the right shares.
+  /// True if kube-proxy alone would give the right shares. It outlasts a handover on nodes that keep sessions.
   var isOnlyForSessions = false
 
   func hasPort(of other: Diversion) -> Bool {
