@@ -5,8 +5,8 @@ import Testing
 @Suite struct LayeringTests {
   private static let cores: Set<String> = [
     "Base", "Controller", "Diagnosis", "Installer", "Kubernetes", "Membership", "Migration",
-    "Naming", "Netlink", "Nodes", "Operator", "Peer", "Replication", "SetReconciliation", "Slices",
-    "Standalone", "Tunnel",
+    "Naming", "Netlink", "NodeObjects", "Nodes", "Operator", "Peer", "Replication",
+    "SetReconciliation", "Slices", "Standalone", "Tunnel",
   ]
 
   private struct Source {
