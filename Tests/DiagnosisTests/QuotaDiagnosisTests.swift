@@ -1,5 +1,6 @@
 import Base
 import Diagnosis
+import Slices
 import Testing
 
 @Suite struct QuotaDiagnosisTests {
@@ -15,6 +16,23 @@ import Testing
     #expect(warning.advice.hasPrefix("Delete exports"))
     let error = try #require(finding(990, isFull: true))
     #expect(error.code == "QuotaFull" && error.severity == .error)
+  }
+
+  @Test func aPoolOfAddressesHasTheCureThatAddsRoom() {
+    func finding(_ pool: AddressUse.Pool, _ needed: Int, of limit: Int) -> Finding? {
+      QuotaLevel(AddressUse(pool, of: "blue", needed: needed, limit: limit)).finding?
+        .attributed(to: "eu")
+    }
+    #expect(finding(.podRanges, 38, of: 48) == nil)
+    #expect(finding(.podRanges, 48, of: 48)?.code == "QuotaNearlyFull")
+    let full = finding(.podRanges, 49, of: 48)
+    #expect(full?.code == "QuotaFull" && full?.object == "slice/blue/podRanges")
+    #expect(full?.command == "starling slice grow blue eu")
+    let others = [
+      finding(.podRanges, 1, of: 0), finding(.addresses, 60_000, of: 65_536),
+      finding(.podAddresses(node: "one"), 60, of: 64),
+    ]
+    #expect(others.map { $0?.command } == ["", "", ""])
   }
 
   @Test func anAdminsQuotaHasAnotherCure() {

@@ -108,6 +108,8 @@ def test_old_and_new_sites_share_a_slice(hosts, old):
         lambda: all(site.api("/v1/status")["clusters"]["alive"] == 3 for site in hosts.clusters.values()),
         DEADLINE, "each site hears the others", 0.2)
     apply(fresh)
+    with pytest.raises(RuntimeError, match="kept runs release .*, which cannot reach further blocks"):
+        fresh.cli("slice", "grow", demo.SLICE, "fresh", "--yes")
     assert_all_reach_all(hosts)
     assert_follows_exports(kept, fresh)
     assert_follows_exports(fresh, kept)

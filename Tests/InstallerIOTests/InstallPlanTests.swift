@@ -299,6 +299,39 @@ import Testing
         && steps.last == annotation(.null))
   }
 
+  @Test func aRollbackIsRefusedWhileTheEarlierReleaseWouldLoseABlock() throws {
+    var cluster = try Self.installed()
+    try cluster.run(cluster.upgradePlan())
+    var older = try #require(cluster.survey.facts.saved)
+    for index in older.objects.indices where older.objects[index].type == .clusterRoles {
+      let rules = older.objects[index].object.json["rules"]?.array ?? []
+      older.objects[index].object.json["rules"] = .array(
+        rules.filter { $0["resources"]?.array?.contains("nodetables") != true })
+      older.objects[index] = older.objects[index].annotated(InstallObject.baseKey, nil)
+    }
+    func problems() -> [String] {
+      InstallPlan(restoring: older, from: ModelCluster.release, in: cluster.survey).problems
+        .map(\.what)
+    }
+    #expect(problems() == [])
+    let member: JSON = ["cluster": "us", "furtherBlocks": ["10.113.16.0/20"]]
+    cluster.facts.slices = [Profile.object("blue", ["status": ["members": [member]]])]
+    #expect(
+      problems() == ["the previous release cannot reach the further blocks of us in the slice blue"]
+    )
+    #expect(try cluster.rollbackPlan().problems.isEmpty)
+  }
+
+  @Test(arguments: [("100m", "20m"), ("200m", "200m")])
+  func theRequestOfAnEarlierReleaseIsNoEdit(before: String, after: String) throws {
+    var cluster = try Self.installed()
+    let path = "spec.template.spec.containers.[name=agent].resources.requests.cpu"
+    cluster.edit(Release.agents, path, .string(before))
+    cluster.forgetRecords()
+    try cluster.run(cluster.upgradePlan())
+    #expect(cluster.value(Release.agents, path) == .string(after))
+  }
+
   @Test func anEditedImageIsNoCutUpgrade() throws {
     var cluster = try Self.installed()
     try cluster.run(cluster.upgradePlan())

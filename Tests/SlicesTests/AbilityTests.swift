@@ -51,7 +51,7 @@ private struct Sibling {
     let released = [
       "sponsoredTokens", "findings", "accessRules", "exportRules", "trafficPolicies", "dualStack",
       "ordinaryNames", "spreads", "sliceDeclarations", "followReplicas", "rotationGrace",
-      "compactionRounds",
+      "compactionRounds", "furtherBlocks",
     ]
     #expect(released.indices.compactMap { Ability(rawValue: $0)?.name } == released)
     #expect(Ability.allCases.count <= 63)

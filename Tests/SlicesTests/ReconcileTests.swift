@@ -137,7 +137,7 @@ import Testing
     let address = try #require(IPAddress("10.11.16.9"))
     func rules(_ target: String, _ ports: [ServicePort]) throws -> [String] {
       let rules = EndpointRules(
-        slice: "blue", block: block, [(address, try #require(IPAddress(target)), ports)])
+        slice: "blue", blocks: [block], [(address, try #require(IPAddress(target)), ports)])
       #expect(rules.tracking.isEmpty == !rules.collections.contains { $0.head == "map zone-blue" })
       return rules.collections.flatMap { $0.lines + $0.elements }
     }
@@ -149,7 +149,7 @@ import Testing
     #expect(Set(all.compactMap(\.last)).count == 4)
     #expect(try !rules("10.100.0.2", [ServicePort(port: 80)]).contains { $0.contains("zone") })
     let endpoints: [EndpointRules.Endpoint] = [(address, address, []), (address, address, [dns])]
-    let sets = EndpointRules(slice: "blue", block: block, endpoints).collections[1...2]
+    let sets = EndpointRules(slice: "blue", blocks: [block], endpoints).collections[1...2]
     #expect(sets.map(\.elements) == [["10.11.16.9 . udp . 53"], ["10.11.16.9"]])
   }
 

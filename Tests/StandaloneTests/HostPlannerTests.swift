@@ -90,6 +90,37 @@ import Testing
     }
   }
 
+  @Test mutating func aFilterFollowsTheEndpointsOfOtherClusters() throws {
+    set("slice/blue/access", ["mode": "Enforce"])
+    set(
+      "slice/blue/access/db",
+      ["name": "db", "from": ["cluster": "*"], "to": ["service": "shop/db"]])
+    let block = try #require(ClustersetView(registers).slices["blue"]?.member("b")?.block)
+    var export = ServiceExport(cluster: "b", service: db, ports: [ServicePort(port: 5432)])
+    set("slice/blue/export/b/shop/db", export.value, in: .slice("blue"))
+    var (planner, seen) = (HostPlanner(cluster: "a"), Set<[NodeSlice]>())
+    let steps: [(offset: UInt128, isNew: Bool, withdrawn: UInt128?)] = [
+      (40, true, nil), (41, true, 40), (41, false, nil),
+    ]
+    for (offset, isNew, withdrawn) in steps {
+      func endpoints(_ offset: UInt128?) -> [ServiceEndpoint] {
+        [offset.flatMap(block.address)].compactMap { $0 }.map { ServiceEndpoint(address: $0) }
+      }
+      let shard = ExportShard(endpoints: endpoints(offset))
+      set("slice/blue/export/b/shop/db/0", shard.value, in: .slice("blue"))
+      export.endpoints = endpoints(withdrawn)
+      let view = ClustersetView(registers)
+      let observation = Observation(
+        view: view, change: ViewChange(services: isNew ? ["blue": [db]] : [:]),
+        gateway: GatewayReconciler.desired(view, cluster: "a").state)
+      let plan = ClusterPlan(
+        observation, withdrawnImports: withdrawn == nil ? [:] : ["blue": [export]])
+      var fresh = HostPlanner(cluster: "a")
+      let rules = planner.plan(plan).rules
+      #expect(rules == fresh.plan(plan).rules && seen.insert(rules).inserted)
+    }
+  }
+
   @Test mutating func anOldVolumeKeepsTheAccessFilter() {
     let old = self
     var planner = HostPlanner(cluster: "a")

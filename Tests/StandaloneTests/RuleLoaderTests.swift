@@ -35,7 +35,8 @@ import Testing
 
     private mutating func run(_ script: String) -> String? {
       runs += 1
-      return script.contains("src-bad") && script.contains("{ 0.0.0.0, 0.0.0.1 }") ? "too bad" : nil
+      let isWhole = script.contains("src-bad") && script.contains("{ 0.0.0.0, 0.0.0.1 }")
+      return isWhole || script.contains("src-bad { 0.0.0.1 }") ? "too bad" : nil
     }
   }
 
@@ -56,7 +57,7 @@ import Testing
     #expect(kernel.runs == runs)
     #expect(kernel.load(good, &loader) == nil)
     #expect(loader.refused.isEmpty)
-    #expect(kernel.loaded.last == NodeRules.script(good))
+    #expect(kernel.loaded.last == "delete element inet starling src-blue { 0.0.0.1, 0.0.0.2 }\n")
     #expect(kernel.load([], &loader) == nil)
     #expect(kernel.loaded.last == NodeRules.removal)
   }
@@ -67,11 +68,83 @@ import Testing
     for access in [AccessFilter(["enforced": true]), nil] {
       blue.access = access
       #expect(kernel.load([blue], &loader) == nil)
-      #expect(kernel.loaded.last == NodeRules.accessScript([blue]))
+      #expect(kernel.loaded.last == NodeRules.access([blue]).text)
       #expect(loader.inForce == ["blue": blue])
     }
     loader.forget()
     #expect(loader.begin([blue]) == .load(NodeRules.script([blue])))
+  }
+
+  @Test func anEditThatTheKernelRefusesIsFollowedByAllRules() throws {
+    var (kernel, loader) = (Kernel(), RuleLoader())
+    #expect(kernel.load([try slice("blue", sources: 2)], &loader) == nil)
+    let next = try [slice("blue")]
+    #expect(loader.begin(next) == .load("delete element inet starling src-blue { 0.0.0.1 }\n"))
+    #expect(loader.advance(failure: "no such element") == .load(NodeRules.script(next)))
+    #expect(loader.advance(failure: nil) == .done(failure: nil) && loader.lagging.isEmpty)
+  }
+
+  /// Returns a script's lines without elements, and each element after the name of its set.
+  private func parts(of script: String) -> (rules: [Substring], elements: Set<String>) {
+    var (rules, elements, name) = ([Substring](), Set<String>(), "")
+    for line in script.split(separator: "\n") {
+      let words = line.split(separator: " ")
+      if ["set", "map"].contains(words[0]) { name = String(words[1]) }
+      if words[0] == "elements" {
+        elements.formUnion(items(words).map { "\(name) \($0)" })
+      } else {
+        rules.append(line)
+      }
+    }
+    return (rules, elements)
+  }
+
+  private func items(_ words: [Substring]) -> [String] {
+    words.drop { $0 != "{" }.dropFirst().dropLast().joined(separator: " ").split(separator: ",")
+      .map { String($0.drop { $0 == " " }) }
+  }
+
+  /// Endpoints share real addresses, run on the host, and have ports of all kinds.
+  @Test func editsLeadToTheRulesOfTheWholeScript() throws {
+    var (rng, blue, edited) = (SeededGenerator(seed: 7), try slice("blue"), 0)
+    let ports = [
+      [ServicePort(port: 80)], [ServicePort(port: 80)], [ServicePort(port: 80, targetPort: 8080)],
+      [],
+      [ServicePort(port: 53, transport: .udp, targetPort: 5300)],
+    ]
+    for _ in 0..<400 {
+      let old = blue
+      let address = IPAddress(v4: 0x0a0b_0020 + .random(in: 0..<12, using: &rng))
+      blue.endpoints.removeAll { $0.address == address }
+      if Int.random(in: 0..<4, using: &rng) > 0 {
+        blue.endpoints.append(
+          ExportedEndpoint(
+            slice: "blue", service: ServiceName(namespace: "shop", name: "web"), address: address,
+            target: IPAddress(v4: 0xc0a8_0000 + .random(in: 0..<8, using: &rng)),
+            ports: ports.randomElement(using: &rng) ?? [],
+            hostname: Int.random(in: 0..<5, using: &rng) == 0 ? "h\(address.value % 256)" : ""))
+      }
+      blue.endpoints.sort { $0.address < $1.address }
+      blue.sources = Set(blue.endpoints.map(\.target)).sorted()
+      blue.findMembers(in: nil, withdrawn: []) { $0.value == 0xc0a8_0000 }
+      let (rules, before) = parts(of: NodeRules.ownScript([old]))
+      var elements = before
+      let wanted = parts(of: NodeRules.ownScript([blue]))
+      guard let edits = NodeRules.edits(from: [old], to: [blue]) else {
+        #expect(rules != wanted.rules)
+        continue
+      }
+      for words in edits.split(separator: "\n").map({ $0.split(separator: " ") }) {
+        for item in items(words).map({ "\(words[4]) \($0)" }) {
+          let present = elements.first { $0 == item || $0.hasPrefix("\(item) : ") }
+          #expect((present == nil) == (words[0] == "add"))
+          if let present { elements.remove(present) } else { elements.insert(item) }
+        }
+      }
+      #expect(rules == wanted.rules && elements == wanted.elements)
+      edited += 1
+    }
+    #expect(edited > 200)
   }
 
   @Test func aFailureOfNoSliceIsReportedAndChangesNothing() throws {

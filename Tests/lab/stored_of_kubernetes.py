@@ -25,6 +25,10 @@ spec:
 
 def add_workload(site: Site) -> None:
     kube, labels = API(site.server), {"app": "web"}
+    for number in range(5):
+        site.kube.call("POST", "api/v1/nodes", {
+            "metadata": {"name": f"node-{number}"},
+            "status": {"addresses": [{"type": "InternalIP", "address": f"192.0.2.{number + 1}"}]}})
     kube.apply("Namespace", "", "mall", labels={"starling.dev/slice": "teal"})
     kube.apply("Service", "mall", "web", spec={"ports": [{"name": "http", "port": 80}], "sessionAffinity": "ClientIP"})
     kube.apply(
@@ -59,7 +63,7 @@ def record_signing(site: Site, peer: Peer, target: pathlib.Path) -> None:
     peer.start()
     peer.wait_joined(stored.DEADLINE)
     peer.cli("apply", "-f", "-", "--yes", stdin=TEAL)
-    stored.wait_for(peer, f"cluster/{CLUSTER}/signer", f"cluster/{CLUSTER}/namespaces")
+    stored.wait_for(peer, *(f"cluster/{CLUSTER}/{name}" for name in ("signer", "namespaces", "nodes")))
     peer.cli("grant", "--cluster", CLUSTER, "--capability", "slice:signed-*")
     site.sign(peer, "signed-0", "10.20.0.0/16")
     stored.wait_for(peer, f"cluster/{CLUSTER}/declares/signed-0")

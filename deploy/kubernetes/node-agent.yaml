@@ -48,7 +48,7 @@ spec:
             privileged: true
           resources:
             # On a busy node the request decides the agent's share of the CPU, and new endpoints wait for the agent.
-            requests: {cpu: 100m, memory: 32Mi}
+            requests: {cpu: 20m, memory: 32Mi}
             limits: {memory: 128Mi}
           volumeMounts:
             - {name: state, mountPath: /var/lib/starling}
@@ -69,7 +69,7 @@ spec:
             # With SELinux, other types may not write to a folder of the node.
             seLinuxOptions: {type: spc_t}
           resources:
-            requests: {cpu: 20m, memory: 32Mi}
+            requests: {cpu: 10m, memory: 32Mi}
             limits: {memory: 256Mi}
           volumeMounts:
             - {name: state, mountPath: /var/lib/starling}

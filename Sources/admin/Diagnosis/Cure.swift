@@ -71,7 +71,8 @@ struct Cure {
       "Upgrade the cluster. Until then, annotate its Slice objects with starling.dev/on-delete=Keep."
     case .signerExpired: "Revoke the grant, and keep the changes that you know."
     case .quotaNearlyFull, .quotaFull:
-      facts.quota?.advice(isOfGrant: facts.grant != nil) ?? "Free what the message names."
+      facts.quota?.advice(isOfGrant: facts.grant != nil) ?? "Make room for what the message names."
+    case .blockUnsupported: "Upgrade the cluster, or take it out of the slice."
     case .nameAmbiguous:
       "Let the slice that should answer list the service's namespace for this cluster. Of two equal names, you can rename one."
     case .limitReached:
@@ -139,6 +140,8 @@ struct Cure {
     case .clusterNotJoined: "starling slice leave \(facts.slice) \(cluster)"
     case .spreadShort, .spreadLimited: "starling explain spread/\(facts.deployment)"
     case .signerExpired: "starling revoke \(facts.grant)"
+    case .quotaNearlyFull, .quotaFull: "starling slice grow \(facts.slice) \(cluster)"
+    case .blockUnsupported: "starling describe slice \(facts.slice)"
     case .clusterDrained: "starling undrain \(cluster)"
     case .namespaceNotInSlice:
       "starling slice join \(facts.slice) \(cluster)\(facts.namespaces.map { " --namespace " + $0 }.joined())"

@@ -74,13 +74,14 @@ extension Facts {
       [.name(\.namespace)]
     case .peerNotAdmitted, .peersOnOneNode, .gatewaysOnOneNode: [.name(\.namespace), .name(\.pod)]
     case .loadBalancerPending: [.name(\.namespace), .name(\.service)]
-    case .sliceInvalid, .sliceNotServed, .rangeOverlap, .clusterNotJoined, .sliceStalled:
+    case .sliceInvalid, .sliceNotServed, .rangeOverlap, .clusterNotJoined, .sliceStalled,
+      .blockUnsupported:
       [.name(\.slice)]
     case .namespaceNotInSlice: [.name(\.slice), .list(\.namespaces) { $0 }]
     case .namespaceUnlabelled: [.name(\.namespace), .name(\.slice), .choice(\.tool)]
     case .spreadShort, .spreadLimited: [.name(\.deployment)]
     case .signerExpired: [.name(\.grant)]
-    case .quotaNearlyFull, .quotaFull: [.choice(\.quota), .name(\.grant)]
+    case .quotaNearlyFull, .quotaFull: [.choice(\.quota), .quotaHolder]
     case .exportRefused: [.choice(\.refusal)]
     case .exportUnreachable: [.choice(\.side)]
     case .noRouteBack:
@@ -132,6 +133,14 @@ extension Facts {
         facts.addressFault = words.first.flatMap(SiteAddresses.Fault.init)
         if facts.addressFault != nil { words.removeFirst() }
       }
+    }
+
+    /// The slice or the grant, as the quota before it decides.
+    static var quotaHolder: Field {
+      func field(_ facts: Facts) -> Field {
+        name(facts.quota?.growsWithBlocks == true ? \.slice : \.grant)
+      }
+      return Field(write: { field($0).write($0) }, read: { field($1).read(&$0, &$1) })
     }
 
     static var chain: Field {

@@ -38,6 +38,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case signerExpired = "SignerExpired"
   case quotaNearlyFull = "QuotaNearlyFull"
   case quotaFull = "QuotaFull"
+  case blockUnsupported = "BlockUnsupported"
 
   // Services.
   case namespaceNotInSlice = "NamespaceNotInSlice"
@@ -125,6 +126,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
     [
       .clusterDrained, .clusterNotJoined, .sliceInvalid, .editConflict, .trustAlarm,
       .clusterRebuilt, .spreadShort, .spreadLimited, .olderSigner, .signerExpired,
+      .blockUnsupported,
     ].contains(self)
   }
 

@@ -94,7 +94,7 @@ public struct HostDiagnosis: Sendable {
     let own =
       packetRules == .loaded || slices.isEmpty
       ? [] : [Finding(.packetRulesMissing, "table/starling", "nft does not list it")]
-    let blocks = slices.flatMap { [$0.block, $0.ipv6Cidr?.embedding($0.block)] }.compactMap { $0 }
+    let blocks = slices.flatMap { $0.blocks.withTwins(in: $0.ipv6Cidr) }
     return own
       + droppingChains.map {
         Finding(

@@ -17,7 +17,7 @@ public struct ObjectDiagnosis: Sendable {
   /// The reasons of warnings whose causes have other findings.
   private static let covered: Set<String> = [
     "Pending", "Failed", "NoService", "InvalidServiceType", "GatewaySilent", "TunnelUnreachable",
-
+    "AddressesLow",
   ]
 
   /// Takes the watched objects, if they are known.

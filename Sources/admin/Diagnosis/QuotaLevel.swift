@@ -7,11 +7,15 @@ public struct QuotaLevel: Hashable, Sendable {
   public enum Kind: String, Sendable {
     case memory, registers, floors, slices
     case exports, endpoints, namespaces, stateSecret
+    case addresses, podRanges, podAddresses
+
+    /// Whether a further block adds room.
+    var growsWithBlocks: Bool { self == .addresses || self == .podRanges }
 
     fileprivate var unit: String {
       switch self {
       case .memory: "KiB of replicated state"
-      case .registers, .slices, .exports: rawValue
+      case .registers, .slices, .exports, .addresses, .podRanges, .podAddresses: rawValue
       case .floors: "floors on one grant"
       case .endpoints: "endpoints in one export"
       case .namespaces: "labelled namespaces"
@@ -29,6 +33,8 @@ public struct QuotaLevel: Hashable, Sendable {
         "Delete exports that are not needed, or raise the slice's `exports.servicesPerCluster`."
       case .endpoints: "Divide the largest exported service."
       case .namespaces: "Remove the slice label from namespaces that do not need it."
+      case .addresses, .podRanges: "Give the cluster a further block."
+      case .podAddresses: "Spread the slice's Pods over more nodes."
       case .stateSecret:
         "Delete unused slices, or give the peers volumes and set `kubernetes.stateSecret` to \"\"."
       }
@@ -42,10 +48,24 @@ public struct QuotaLevel: Hashable, Sendable {
   public var limit: Int
   /// Whether it refuses changes, and no other finding says so.
   public var isFull: Bool
+  private var pool: AddressUse?
 
   public init(_ kind: Kind, of holder: String, used: Int, limit: Int, isFull: Bool = false) {
     (self.kind, self.holder) = (kind, holder)
     (self.used, self.limit, self.isFull) = (used, limit, isFull)
+  }
+
+  /// Creates the level of a pool of addresses. `used` exceeds `limit` by what has found no room.
+  public init(_ use: AddressUse) {
+    let kind: Kind =
+      switch use.pool {
+      case .addresses: .addresses
+      case .podRanges: .podRanges
+      case .podAddresses: .podAddresses
+      }
+    self.init(
+      kind, of: "slice/\(use.slice)", used: use.needed, limit: use.limit, isFull: use.isExhausted)
+    pool = use
   }
 
   /// Returns the levels of the quotas that the slices and the view have for a cluster.
@@ -69,6 +89,7 @@ public struct QuotaLevel: Hashable, Sendable {
 
   /// The finding; `nil` below 80 %.
   public var finding: Finding? {
+    if let pool { return pool.isLow ? finding(of: pool) : nil }
     guard isFull || Double(used) * 5 >= Double(limit) * 4 else { return nil }
     let shift = kind == .memory || kind == .stateSecret ? 10 : 0
     var facts = Facts()
@@ -78,5 +99,16 @@ public struct QuotaLevel: Hashable, Sendable {
       isFull ? .quotaFull : .quotaNearlyFull, "\(holder)/\(kind.rawValue)",
       "it uses \(used >> shift) of \(limit >> shift) \(kind.unit)"
         + (isFull ? ", and changes that need more are refused" : ""), facts: facts)
+  }
+
+  private func finding(of pool: AddressUse) -> Finding {
+    var facts = Facts()
+    facts.quota = pool.growsWithBlocks || kind == .podAddresses ? kind : nil
+    facts.slice = pool.growsWithBlocks ? pool.slice : nil
+    let cure = facts.quota == nil ? "; \(pool.cure(in: ""))" : ""
+    return Finding(
+      isFull ? .quotaFull : .quotaNearlyFull, "\(holder)/\(kind.rawValue)",
+      "it needs \(used) of \(limit) \(pool.unit)" + (isFull ? ", so \(pool.effect)" : "") + cure,
+      facts: facts)
   }
 }

@@ -17,6 +17,9 @@ public enum SliceDiagnosis {
           )
           .attributed(to: member.cluster))
       }
+      if slice.members.contains(where: { !$0.furtherBlocks.isEmpty }) {
+        out += withoutFurtherBlocks(in: slice, view)
+      }
       let broken: [ViewProblem.Reason] = [
         .invalidSection, .addressConflict, .namespaceConflict, .invalidLink,
       ]
@@ -26,6 +29,20 @@ public enum SliceDiagnosis {
       }
     }
     return out.bounded
+  }
+
+  /// A plan refuses such members, but a package manager or Helm can take a release back.
+  private static func withoutFurtherBlocks(in slice: SliceView, _ view: ClustersetView) -> [Finding]
+  {
+    slice.members.compactMap { member in
+      guard let info = view.clusters[member.cluster]?.info,
+        let warning = ClusterAbilities(version: info.version, peers: info.peers.map(\.abilities))
+          .warning(without: .furtherBlocks, "cannot reach further blocks")
+      else { return nil }
+      return Finding(
+        .blockUnsupported, "slice/\(slice.name)", "it \(warning)", facts: Facts(slice: slice.name)
+      ).attributed(to: member.cluster)
+    }
   }
 
   /// Returns the attributed findings of the asked peer's spreads. All members compute them alike.

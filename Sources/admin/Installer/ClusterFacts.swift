@@ -58,6 +58,8 @@ public struct ClusterFacts: Hashable, Sendable {
   public var imports: [KubernetesObject] = []
   /// The Deployments of all namespaces; read only for an uninstall and a rollback.
   public var deployments: [KubernetesObject] = []
+  /// The Slice objects; read only for a rollback.
+  public var slices: [KubernetesObject] = []
   /// The version of a peer that answers.
   public var peerRelease: String?
   /// Whether the cluster has the key of a peer that has joined.

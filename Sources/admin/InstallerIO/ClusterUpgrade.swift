@@ -124,6 +124,7 @@ public struct ClusterUpgrade: Sendable {
     let record = try identify(client, found)
     guard case .release(let images) = target else {
       facts.deployments = try await client.list(.deployments)
+      facts.slices = try await client.list(.slices)
       return Cluster(client: client, survey: ClusterSurvey(facts), record: record)
     }
     if !force { try await checkSkew(client) }

@@ -67,7 +67,8 @@ struct InstallCheck: Sendable {
     ) {
       client in
       try await session.join(
-        clusters, to: slice, cidrs: cidrs, client, wait: Self.forceLimit)
+        clusters, to: slice, sizes: sizes, nodes: nodes, client, wait: Self.forceLimit
+      ) { progress.step("warning: \($0)") }
     }
     guard let report else {
       return progress.step("the slice \(slice) already includes these clusters")
@@ -76,14 +77,17 @@ struct InstallCheck: Sendable {
     _ = try await inOrder(all) { try await $0.client.forwardReverseZones() }
   }
 
+  private var nodes: [String: Int] {
+    Dictionary(all.map { ($0.cluster, $0.survey.facts.nodes.count) }, uniquingKeysWith: max)
+  }
+
   /// Private ranges in which none of these clusters has an address.
-  private var cidrs: [String] {
+  private var sizes: [(cidr: IPPrefix, maxClusters: Int)] {
     let taken = sites.flatMap {
       $0.survey.podRanges + $0.survey.serviceRanges + $0.survey.nodeRanges
     }
-    let free = (113...254).compactMap { IPPrefix("10.\($0).0.0/16") }
-      .filter { range in !taken.contains(where: range.overlaps) }
-    return free.prefix(16).map(\.description)
+    return SliceSize.candidates(nodes: Array(nodes.values), taken: taken)
+      .map { ($0.cidr, $0.maxClusters) }
   }
 
   // MARK: - The requests

@@ -6,6 +6,7 @@ extension SlicePart {
     .object([
       "name": .string(name), "overlay": .string(overlay.rawValue), "cidr": .text(cidr),
       "ipv6Cidr": ipv6Cidr.map(JSON.text), "block": .text(block), "nodeAddress": .text(nodeAddress),
+      "furtherBlocks": JSON.list(furtherBlocks).unlessEmpty,
       "network": .integer(Int64(network)), "tunnelMTU": .integer(Int64(tunnelMTU)),
       "gateways": .array(gateways.map(\.gatewayJSON)),
       "nodes": JSON.array(nodes.map(\.json)).unlessEmpty,
@@ -48,11 +49,19 @@ extension SlicePart {
   }
 
   private mutating func readRanges(_ json: JSON) throws(FieldProblem) {
-    guard cidr.contains(block), block.contains(nodeAddress) else {
+    furtherBlocks = try json.parsedList("furtherBlocks") { IPPrefix($0) }
+    guard furtherBlocks.count <= SliceMember.furtherBlockLimit, Set(blocks).count == blocks.count,
+      furtherBlocks.allSatisfy({ $0.length == block.length })
+    else {
+      throw FieldProblem(
+        "\(name): furtherBlocks: at most \(SliceMember.furtherBlockLimit) others of the block's size"
+      )
+    }
+    guard blocks.allSatisfy({ cidr.contains($0) }), blocks.hold(nodeAddress) else {
       throw FieldProblem("\(name): the block or the node's address lies outside")
     }
     chunk = json["chunk"] == nil ? nil : try json.parsed("chunk") { IPPrefix($0) }
-    if let chunk, !block.contains(chunk) {
+    if let chunk, !blocks.hold(chunk) {
       throw FieldProblem("\(name): chunk: outside of the block")
     }
     guard json["ipv6Cidr"] != nil else { return }

@@ -56,6 +56,7 @@ public struct SlicePart: Hashable, Sendable {
   public var ipv6Cidr: IPPrefix?
   /// This cluster's.
   public var block: IPPrefix
+  public var furtherBlocks: [IPPrefix] = []
   public var nodeAddress: IPAddress
   /// VXLAN network identifier, the same on all nodes of the cluster.
   public var network: UInt32
@@ -99,6 +100,9 @@ public struct SlicePart: Hashable, Sendable {
   }
 
   public var family: IPAddress.Family { cidr.network.family }
+
+  /// All of the cluster's blocks.
+  public var blocks: [IPPrefix] { [block] + furtherBlocks }
 
   /// Returns this node as the others have to know it.
   public func neighbour(at underlay: IPAddress) -> Neighbour {

@@ -109,8 +109,10 @@ public struct HostPlanner: Sendable {
   private var network = Network()
   /// The services that the last plan refused, wholly or in part; `nil` before the first plan.
   private var refused: Set<ServiceName>?
-  /// The last plan, if no endpoint of another cluster has a part in it.
+  /// The last plan, if other clusters' endpoints have a part in its filters at most.
   private var last: (inputs: Inputs, plan: Plan)?
+  /// The `ClusterPlan.withdrawnImports` of the last plan.
+  private var withdrawnImports: [String: [ServiceExport]] = [:]
 
   private struct Inputs: Equatable, Sendable {
     var services: LocalServices
@@ -118,6 +120,7 @@ public struct HostPlanner: Sendable {
     var endpoints: [ServiceName: [ExportedEndpoint]]
     var withdrawn: Set<IPAddress>
     var gateway: GatewayState
+    var nodeAddresses: [String: IPAddress]
   }
 
   /// Creates the planner of a host.
@@ -158,18 +161,38 @@ public struct HostPlanner: Sendable {
     refused = Set(plan.refusals.keys)
     let inputs = Inputs(
       services: services, network: network, endpoints: plan.endpoints,
-      withdrawn: plan.withdrawnEndpoints, gateway: plan.observation.gateway)
+      withdrawn: plan.withdrawnEndpoints, gateway: plan.observation.gateway,
+      nodeAddresses: plan.allocators.compactMapValues {
+        $0.allocations[.node(NodeRouteReconciler.nodeName)]
+      })
     let isSettled = plan.doubt.isEmpty
-    if let last, isSettled, !plan.observation.hasSliceChanges, last.inputs == inputs {
-      return last.plan
+    let withdrawn = exchange(&withdrawnImports, with: plan.withdrawnImports)
+    if var kept = last?.plan, isSettled, !plan.observation.hasSliceChanges, last?.inputs == inputs {
+      followImports(of: plan, in: &kept, formerlyWithdrawn: withdrawn)
+      last = (inputs, kept)
+      return kept
     }
     let new = wholePlan(plan)
-    // Filters and the peers of members follow other clusters' endpoints, which `Inputs` lacks.
-    let isLocal = new.rules.allSatisfy {
-      $0.access == nil && $0.members.allSatisfy(\.peers.isEmpty)
-    }
+    // The peers of members follow other clusters' endpoints, which `Inputs` lacks.
+    let isLocal = new.rules.allSatisfy { $0.members.allSatisfy(\.peers.isEmpty) }
     last = isSettled && isLocal ? (inputs, new) : nil
     return new
+  }
+
+  /// Updates the destinations of the filters.
+  private func followImports(
+    of plan: ClusterPlan, in kept: inout Plan, formerlyWithdrawn: [String: [ServiceExport]]
+  ) {
+    for index in kept.rules.indices {
+      let name = kept.rules[index].slice
+      guard var filter = kept.rules[index].access, let slice = plan.view.slices[name],
+        plan.observation.change?.services[name] != nil
+          || formerlyWithdrawn[name] != withdrawnImports[name]
+      else { continue }
+      AccessCompiler(slice, cluster: cluster, plan.view, withdrawn: withdrawnImports[name] ?? [])
+        .updateOutbound(of: &filter)
+      kept.rules[index].access = filter
+    }
   }
 
   /// Returns the services whose exports may differ from those of the last pass.

@@ -65,6 +65,9 @@ extension NodeSlice {
       "block": "\(block)", "node": "\(nodeAddress)",
     ])
     out["ipv6Cidr"] = ipv6Cidr.map { .string("\($0)") }
+    if !furtherBlocks.isEmpty {
+      out["furtherBlocks"] = .array(furtherBlocks.map { .string("\($0)") })
+    }
     out["access"] = access?.json
     out["sources"] = .array(sources.map { .string("\($0)") })
     out["endpoints"] = .array(
@@ -99,6 +102,7 @@ extension NodeSlice {
       nodeAddress: node,
       sources: (json["sources"]?.array ?? []).compactMap(address), endpoints: endpoints)
     ipv6Cidr = IPPrefix(json["ipv6Cidr"]?.string ?? "")
+    furtherBlocks = (json["furtherBlocks"]?.array ?? []).compactMap { IPPrefix($0.string ?? "") }
     access = json["access"].map(AccessFilter.init)
   }
 }

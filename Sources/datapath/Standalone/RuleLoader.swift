@@ -3,6 +3,8 @@ public import Slices
 /// Decides how packet rules get into the kernel. A slice whose rules the kernel refuses keeps its last rules, so that one
 /// bad change delays no other slice. The loader retries when the slice's rules change.
 ///
+/// A change of addresses alone edits the elements of sets and maps, and leaves the rules in place.
+///
 /// Call `begin`, then run each step and pass its result to `advance`, until the step is `.done`.
 public struct RuleLoader: Sendable {
   public enum Step: Hashable, Sendable {
@@ -20,7 +22,9 @@ public struct RuleLoader: Sendable {
   }
 
   private enum Phase: Sendable {
-    case loading([String: NodeSlice], isRetry: Bool)
+    /// Loads only what differs. If that fails, the kernel may have other elements than those that were loaded.
+    case editing([String: NodeSlice], AccessScript)
+    case loading([String: NodeSlice], AccessScript, isRetry: Bool)
     /// Checks a script without any slice. If that fails too, the host is at fault.
     case probing(failure: String)
     /// Looks for the slices that made the load fail. The first of `left` is being checked.
@@ -31,6 +35,8 @@ public struct RuleLoader: Sendable {
   public private(set) var refused: [String: Refusal] = [:]
   /// The rules in force, keyed by slice.
   public private(set) var inForce: [String: NodeSlice] = [:]
+  /// The filters of `inForce`.
+  private var access = AccessScript(.host)
   private var wanted: [NodeSlice] = []
   private var phase: Phase?
 
@@ -40,7 +46,7 @@ public struct RuleLoader: Sendable {
   public mutating func begin(_ slices: [NodeSlice]) -> Step {
     wanted = slices
     refused = refused.filter { slices.contains($0.value.slice) }
-    return load(isRetry: false)
+    return load(isRetry: false, mayEdit: true)
   }
 
   /// Returns the next step.
@@ -48,10 +54,11 @@ public struct RuleLoader: Sendable {
   /// - Parameter failure: the reason why the last step failed; `nil` if it succeeded.
   public mutating func advance(failure: String?) -> Step {
     switch (phase.take(), failure) {
-    case (.loading(let rules, _), nil):
-      inForce = rules
+    case (.loading(let rules, let filters, _), nil), (.editing(let rules, let filters), nil):
+      (inForce, access) = (rules, filters)
       return .done(failure: nil)
-    case (.loading(_, isRetry: false), let failure?):
+    case (.editing, _): return load(isRetry: false, mayEdit: false)
+    case (.loading(_, _, isRetry: false), let failure?):
       phase = .probing(failure: failure)
       return .check(NodeRules.removal)
     case (.probing(let failure), nil):
@@ -78,28 +85,28 @@ public struct RuleLoader: Sendable {
     inForce = [:]
   }
 
-  private mutating func load(isRetry: Bool) -> Step {
+  private mutating func load(isRetry: Bool, mayEdit: Bool) -> Step {
     let slices = wanted.compactMap { refused[$0.slice] == nil ? $0 : inForce[$0.slice] }
     let rules = Dictionary(slices.map { ($0.slice, $0) }) { $1 }
     guard rules != inForce else { return .done(failure: nil) }
-    phase = .loading(rules, isRetry: isRetry)
-    if rules.mapValues(Self.unfiltered) == inForce.mapValues(Self.unfiltered) {
-      return .load(NodeRules.accessScript(slices))
+    let filters = NodeRules.access(slices)
+    let old = slices.compactMap { inForce[$0.slice] }
+    guard mayEdit, !slices.isEmpty, old.count == slices.count, old.count == inForce.count else {
+      phase = .loading(rules, filters, isRetry: isRetry)
+      return .load(slices.isEmpty ? NodeRules.removal : NodeRules.ownScript(slices) + filters.text)
     }
-    return .load(slices.isEmpty ? NodeRules.removal : NodeRules.script(slices))
-  }
-
-  private static func unfiltered(_ slice: NodeSlice) -> NodeSlice {
-    var out = slice
-    out.access = nil
-    return out
+    let script =
+      (NodeRules.edits(from: old, to: slices) ?? NodeRules.ownScript(slices))
+      + filters.text(after: access)
+    phase = .editing(rules, filters)
+    return script.isEmpty ? advance(failure: nil) : .load(script)
   }
 
   private mutating func check(
     _ left: ArraySlice<NodeSlice>, failure: String, hasCulprit: Bool
   ) -> Step {
     guard let next = left.first else {
-      return hasCulprit ? load(isRetry: true) : .done(failure: failure)
+      return hasCulprit ? load(isRetry: true, mayEdit: false) : .done(failure: failure)
     }
     phase = .checking(left: left, failure: failure, hasCulprit: hasCulprit)
     return .check(NodeRules.script([next]))

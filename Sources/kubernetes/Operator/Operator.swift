@@ -259,16 +259,21 @@ public struct Operator: Sendable {
     let imports = services.plan(
       objects, plan.viewOfClients, reachability: plan.reachability,
       refusals: plan.refusals.compactMapValues(\.first?.reason), now: now.wall)
+    let networks = nodes.plan(
+      plan, objects, changed: changed, services: services, outdated: facts.consenting,
+      now: now.instant)
+    report.addressUse = nodes.addressUse
+    let addresses = AddressWarnings(
+      plan.addressUse + nodes.addressUse, cluster: configuration.cluster.cluster)
+    events.update("addresses", addresses.statements(objects))
     // These are few, and other clusters cannot cause more of them, so they go first.
     var actions = mirrors.actions(
-      plan, leader: leadership.holder, objects, changed: changed, now: now.wall)
+      plan, leader: leadership.holder, addresses: addresses, objects, changed: changed,
+      now: now.wall)
     actions += intakeActions(objects, now: now, effects: &effects)
     actions += cluster.plan(
       plan.view, objects, changed: changed, isViewChanged: plan.observation.hasSliceChanges,
       services: services)
-    let networks = nodes.plan(
-      plan, objects, changed: changed, services: services, outdated: facts.consenting,
-      now: now.instant)
     let tables = nodes.tableActions
     var dataPath = tables.removals + tables.others + networks
     sliceRollout.update(

@@ -76,6 +76,9 @@ public struct Controller: Sendable {
   /// The DNS names of gateways whose addresses the last pass needed. The caller resolves them beside the passes.
   public private(set) var gatewayHosts: Set<GatewayHost> = []
 
+  /// How full the cluster's pools of addresses are, as of the last pass that had a plan.
+  public private(set) var addressUse: [AddressUse] = []
+
   private var resolved = ResolvedNames()
   private var phase = Phase.idle
   private var schedule = PassSchedule()
@@ -97,6 +100,8 @@ public struct Controller: Sendable {
   private var readiness = TunnelReadiness()
   private var records: ClusterRecords
   private var names = DNSReconciler()
+  /// The clients of a host, and the services that they follow from.
+  private var workloads: (services: LocalServices?, clients: ClientViews)?
   private var spreads: SpreadTracker
 
   /// Creates a controller that has no state yet.
@@ -252,15 +257,15 @@ public struct Controller: Sendable {
       Pass(
         peer: peer, local: local, observation: observation, gatewayWrites: gatewayWrites,
         unconnected: unconnected))
-    effects.append(
-      .configure(
-        ClusterPlan(
-          observation, members: peer.members, reachability: reachability,
-          allocators: exports.allocators, endpoints: exports.endpoints, changedServices: changed,
-          withdrawnEndpoints: exports.withdrawnAddresses,
-          withdrawnImports: imports.withdrawn, heldImports: imports.held,
-          changedImports: imports.changed,
-          refusals: exports.refusals, spreads: spreads.statuses, scaleOrders: spreads.orders)))
+    var plan = ClusterPlan(
+      observation, members: peer.members, reachability: reachability,
+      allocators: exports.allocators, endpoints: exports.endpoints, changedServices: changed,
+      withdrawnEndpoints: exports.withdrawnAddresses,
+      withdrawnImports: imports.withdrawn, heldImports: imports.held,
+      changedImports: imports.changed,
+      refusals: exports.refusals, spreads: spreads.statuses, scaleOrders: spreads.orders)
+    plan.addressUse = exports.addressUse(view)
+    effects.append(.configure(plan))
   }
 
   private mutating func nameTable(
@@ -278,14 +283,15 @@ public struct Controller: Sendable {
       sources[slice]?.importedNamespaces = local.importedNamespaces
       sources[slice]?.heldExports = held[slice] ?? [:]
     }
+    if local.clients == .workloads,
+      observation.hasSliceChanges || workloads.map({ $0.services != local.services }) ?? true
+    {
+      let known = ClientSlices.byAddress(
+        view, cluster: cluster, local: local.services ?? LocalServices())
+      workloads = (local.services, ClientViews(clients: known))
+    }
     let clients =
-      switch local.clients {
-      case .all: ClientViews(others: Set(slices))
-      case .workloads:
-        ClientViews(
-          clients: ClientSlices.byAddress(
-            view, cluster: cluster, local: local.services ?? LocalServices()))
-      }
+      (local.clients == .workloads ? workloads?.clients : nil) ?? ClientViews(others: Set(slices))
     return names.table(
       view, observation.change,
       .init(
@@ -302,6 +308,7 @@ public struct Controller: Sendable {
   ) {
     if let delay = report.recheckAfter { schedule.request(at: now.instant + delay) }
     schedule.request(at: report.nextRenewal, now: now)
+    addressUse = exports.addressUse(view) + report.addressUse
     let table = nameTable(pass.local, pass.peer, pass.observation)
     // Inherited objects show services that an old state lacks. A removed peer's state only gets older.
     let inherited: Changes<String> =
@@ -356,6 +363,11 @@ public struct Controller: Sendable {
     if pass.peer.doubt.clusterSet == nil {
       writes += records.claimsWrites(view, registers, now: now.instant)
       schedule.request(at: records.nextDeadline)
+      if let count = exports.nodes?.count,
+        let write = NodeCount.write(count, of: cluster, in: registers)
+      {
+        writes.append(write)
+      }
     }
     writes += spreads.writes(view, registers, now: now.instant)
     schedule.request(at: spreads.nextDeadline)

@@ -109,6 +109,8 @@ public struct ClusterPlan: Sendable {
   public var refusals: [ServiceName: [ServiceExportReconciler.Refusal]]
   public var spreads: [SpreadStatus]
   public var scaleOrders: [ScaleOrder]
+  /// How full the cluster's blocks are, ascending by slice.
+  public var addressUse: [AddressUse] = []
 
   public var view: ClustersetView { observation.view }
   public var doubt: Doubt { observation.doubt }
@@ -170,6 +172,8 @@ public struct DataPathReport: Hashable, Sendable {
   public var recheckAfter: Duration?
   /// The time at which the next certificate is due.
   public var nextRenewal: WallTime?
+  /// How full the pools are that the platform allots itself.
+  public var addressUse: [AddressUse] = []
 
   public init() {}
 }

@@ -38,7 +38,11 @@ struct ExportLedger: Sendable {
   private(set) var endpoints: [ServiceName: [ExportedEndpoint]] = [:]
   private(set) var refusals: [ServiceName: [ServiceExportReconciler.Refusal]] = [:]
   private var savedAllocators: [String: AddressAllocator]
-  private var nodes: NodeAddresses.Present?
+  private(set) var nodes: NodeAddresses.Present?
+  /// The number of nodes without an address, keyed by slice.
+  private var unplacedNodes: [String: Int] = [:]
+  /// The number of endpoints without an address, keyed by service.
+  private var unplaced: [ServiceName: Int] = [:]
   private var entries: [ServiceName: Entry] = [:]
   private var withdrawals: [IPAddress: Withdrawal] = [:]
   /// The `inheritedEndpoints` of the last `update`.
@@ -70,6 +74,20 @@ struct ExportLedger: Sendable {
     exchange(&savedAllocators, with: allocators) == allocators ? nil : allocators
   }
 
+  /// Returns how full this cluster's blocks are, ascending by slice.
+  func addressUse(_ view: ClustersetView) -> [AddressUse] {
+    var waiting = unplacedNodes
+    for (service, count) in unplaced { waiting[entries[service]?.slice ?? "", default: 0] += count }
+    return allocators.sorted { $0.key < $1.key }.compactMap { name, allocator in
+      guard let slice = view.slices[name], slice.isActive(cluster),
+        slice.network?.overlay != SliceOverlay.none
+      else { return nil }
+      return AddressUse(
+        .addresses, of: name, needed: allocator.allocations.count + waiting[name, default: 0],
+        limit: allocator.capacity)
+    }
+  }
+
   /// Gives up the addresses in slices that this cluster has left. The view must not be of an old state.
   mutating func forgetFormerSlices(_ view: ClustersetView) {
     for slice in allocators.keys where view.slices[slice]?.member(cluster) == nil {
@@ -87,16 +105,20 @@ struct ExportLedger: Sendable {
   ) -> Changes<ServiceName> {
     let view = observation.view
     if let present = local.nodes ?? nodes, present != nodes || observation.hasSliceChanges {
-      NodeAddresses.allot(present, view, cluster: cluster, allocators: &allocators)
+      allot(present, view)
       nodes = present
     }
     let examined = servicesToAdopt(local, observation)
-    let moved = adoptAddresses(of: examined, services, local, view)
+    var moved = adoptAddresses(of: examined, services, local, view)
     var touched: Set<ServiceName> = []
     if !local.compared.isEmpty {
       let read = services.services.filter { local.compared.contains($0.service) }
       touched = replaceExports(LocalServices(services: read), local.compared, view, now: now)
     }
+    // Addresses that have become free go to those that found none, to nodes first.
+    func hasRoom(_ slice: String?) -> Bool { slice.flatMap { allocators[$0]?.free } ?? 0 > 0 }
+    if let nodes, unplacedNodes.keys.contains(where: hasRoom) { allot(nodes, view) }
+    moved.formUnion(unplaced.keys.filter { hasRoom(entries[$0]?.slice) })
     if !moved.isEmpty {
       let known = LocalServices(services: moved.sorted().compactMap { entries[$0]?.source })
       touched.formUnion(replaceExports(known, .only(moved), view, now: now))
@@ -122,6 +144,10 @@ struct ExportLedger: Sendable {
     return .only(touched)
   }
 
+  private mutating func allot(_ nodes: NodeAddresses.Present, _ view: ClustersetView) {
+    unplacedNodes = NodeAddresses.allot(nodes, view, cluster: cluster, allocators: &allocators)
+  }
+
   /// - Returns: the services whose endpoints may have changed.
   private mutating func replaceExports(
     _ services: LocalServices, _ compared: Changes<ServiceName>, _ view: ClustersetView,
@@ -131,7 +157,7 @@ struct ExportLedger: Sendable {
       view, cluster: cluster, local: services, only: compared, allocators: &allocators)
     var touched = compared.elements(or: Set(entries.keys).union(refusals.keys))
     for service in touched {
-      refusals[service] = nil
+      (refusals[service], unplaced[service]) = (nil, nil)
       for endpoint in entries.removeValue(forKey: service)?.endpoints ?? [] {
         withdrawals[endpoint.address] = Withdrawal(
           endpoint: endpoint, end: now + Self.publicationTimeout)
@@ -145,6 +171,7 @@ struct ExportLedger: Sendable {
       }
     }
     for refusal in plan.refusals { refusals[refusal.service, default: []].append(refusal) }
+    unplaced.merge(plan.unplaced) { $1 }
     let planned = Dictionary(grouping: plan.endpoints, by: \.service)
     let sources = Dictionary(services.services.map { ($0.service, $0) }) { $1 }
     let stillServing = Set(
@@ -189,7 +216,7 @@ struct ExportLedger: Sendable {
 
   private func isInOwnBlock(_ address: IPAddress, of slice: SliceView) -> Bool {
     guard let network = slice.network, network.overlay != SliceOverlay.none else { return false }
-    return network.ranges(of: allocators[slice.name]?.block).contains { $0.contains(address) }
+    return network.ranges(of: allocators[slice.name]?.blocks ?? []).hold(address)
   }
 
   /// Returns the addresses that the registers offer to clients.
@@ -256,8 +283,7 @@ struct ExportLedger: Sendable {
     allocators = adoption.allocators
     if adoption.hasDisplacedNode, let nodes {
       // Without the written addresses, which could be the reserved ones.
-      NodeAddresses.allot(
-        nodes.mapValues { _ in [:] }, view, cluster: cluster, allocators: &allocators)
+      allot(nodes.mapValues { _ in [:] }, view)
     }
     return adoption.movedServices.filter { !local.compared.contains($0) }
   }

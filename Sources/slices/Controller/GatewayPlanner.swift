@@ -130,27 +130,27 @@ public struct GatewayPlanner: Sendable {
       var slice = TunnelSliceConfig(
         slice: device.slice, device: device.device,
         addresses: [.init(address, prefixLength: device.cidr.length)],
-        localBlocks: [device.block], qos: TunnelQoS(device.qos), isShared: isShared,
+        localBlocks: ([device.block] + device.furtherBlocks).withTwins(in: device.ipv6Cidr),
+        qos: TunnelQoS(device.qos), isShared: isShared,
         identity: leaf)
       slice.isClosed = true
       slice.largestMTU = configuration.takesLargeFrames ? TunnelLimits.largeMTU : nil
       if let prefix = device.ipv6Cidr {
         slice.addresses.append(
           .init(prefix.embedding(address), prefixLength: prefix.embedding(device.cidr).length))
-        slice.localBlocks.append(prefix.embedding(device.block))
       }
       return slice
     }
     let prefixes = Dictionary(gateway.devices.map { ($0.slice, $0.ipv6Cidr) }) { first, _ in first }
     out.peers = gateway.tunnels.map { tunnel in
       let remote = Place(slice: tunnel.slice, replica: tunnel.replica)
-      let twin = prefixes[tunnel.slice]??.embedding(tunnel.block)
+      let blocks = [tunnel.block] + tunnel.furtherBlocks
       var peer = TunnelPeerConfig(
         slice: tunnel.slice, cluster: tunnel.cluster, replica: tunnel.replica,
         endpoints: tunnel.endpoints, streams: tunnel.streams, staticKey: tunnel.key,
         certificateAuthority: tunnel.certificateAuthority,
         spiffeURI: identity(of: remote, in: tunnel.cluster).uri,
-        remoteBlocks: [tunnel.block, twin].compactMap { $0 })
+        remoteBlocks: blocks.withTwins(in: prefixes[tunnel.slice] ?? nil))
       peer.isDoubted = gateway.doubted.contains(tunnel.cluster)
       return peer
     }

@@ -60,6 +60,8 @@ public struct APISliceMember: Codable, Hashable, Sendable {
   public var block: Int?
   /// The block's prefix, `10.11.16.0/20`.
   public var blockCIDR: String?
+  /// The prefixes of its further blocks; `nil` if it has none.
+  public var furtherBlockCIDRs: [String]?
   public var namespaces: [String]
   /// Published tunnel endpoints, `ip:port`.
   public var endpoints: [String]

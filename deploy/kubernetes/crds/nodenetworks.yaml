@@ -61,6 +61,7 @@ spec:
                       revision: {description: The revision of the slice's NodeTables that goes with this object., type: string, maxLength: 64}
                       rules: {description: The NodeTable with the access rules for calls to other clusters., type: string, maxLength: 253}
                       block: {description: Address block of this cluster., type: string, maxLength: 64}
+                      furtherBlocks: {description: Its other blocks., type: array, maxItems: 7, items: {type: string, maxLength: 64}, x-kubernetes-list-type: atomic}
                       network: {description: VXLAN network identifier., type: integer, format: int64, minimum: 1, maximum: 16777215}
                       tunnelMTU: {type: integer, format: int64, minimum: 1280, maximum: 65535}
                       nodeAddress: {description: Address of the node in the slice., type: string, maxLength: 64}

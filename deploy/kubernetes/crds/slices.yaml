@@ -76,6 +76,7 @@ spec:
                       cluster: {type: string, maxLength: 63}
                       namespaces: {type: array, maxItems: 256, items: {type: string, maxLength: 63}, x-kubernetes-list-type: set}
                       block: {type: string, maxLength: 64}
+                      furtherBlocks: {type: array, maxItems: 7, items: {type: string, maxLength: 64}, x-kubernetes-list-type: atomic}
                       active: {type: boolean}
                 problems:
                   description: Parts of the slice that are not in effect, with the reason.

@@ -172,13 +172,21 @@ extension AdminSession {
 
   /// Makes clusters members of a slice with every namespace that gives its consent there.
   ///
-  /// - Parameter cidr: of a new slice, the first that is free.
+  /// - Parameters:
+  ///   - sizes: of a new slice, the first that is free.
+  ///   - nodes: the number of nodes of each cluster.
+  ///   - warn: gets a sentence for each member whose blocks are small.
   /// - Returns: `nil` where nothing had to be changed.
   package func join(
-    _ clusters: [String], to slice: String, cidrs: [String], _ client: PeerClient, wait: Duration
+    _ clusters: [String], to slice: String, sizes: [(cidr: IPPrefix, maxClusters: Int)],
+    nodes: [String: Int], _ client: PeerClient, wait: Duration, warn: (String) -> Void
   ) async throws -> DeliveryReport? {
     let state = try await signingState(client)
-    let plan = try Self.plan(clusters, slice, cidrs, state.snapshot)
+    let plan = try Self.plan(clusters, slice, sizes, state.snapshot)
+    var table = state.snapshot.table
+    table.apply(plan.writes)
+    let manifest = try? SliceManifest(named: slice, in: table)
+    for warning in manifest?.roomWarnings(in: table, nodes: nodes) ?? [] { warn(warning) }
     guard !plan.isEmpty else { return nil }
     let key = try signingKey()
     let choice = try state.choice(for: key.publicKey, needs: plan.needs, now: now)
@@ -192,14 +200,16 @@ extension AdminSession {
   }
 
   static func plan(
-    _ clusters: [String], _ slice: String, _ cidrs: [String], _ snapshot: RegisterSnapshot
+    _ clusters: [String], _ slice: String, _ sizes: [(cidr: IPPrefix, maxClusters: Int)],
+    _ snapshot: RegisterSnapshot
   ) throws(AdminError) -> ChangePlan {
     let present = (try? SliceManifest(named: slice, in: snapshot.table)).flatMap { $0 }
     let known = Set(present?.members.map(\.cluster) ?? [])
     let missing = clusters.filter { !known.contains($0) }
     guard !missing.isEmpty else { return ChangePlan() }
     var problem = AdminError(.failed, "no range of addresses is free for the slice \(slice)")
-    for cidr in present.map({ _ in [""] }) ?? cidrs {
+    let ranges = sizes.map { "cidr: \($0.cidr)\n  maxClusters: \($0.maxClusters)" }
+    for range in present.map({ _ in [""] }) ?? ranges {
       do throws(AdminError) {
         guard var manifest = present else {
           let members = missing.map { "    - {cluster: \($0), namespaces: [\"*\"]}\n" }.joined()
@@ -208,7 +218,7 @@ extension AdminSession {
             kind: Slice
             metadata: {name: \(slice)}
             spec:
-              cidr: \(cidr)
+              \(range)
               dns: {ordinaryNames: true}
               traffic: {followReplicas: true}
               members:

@@ -65,12 +65,40 @@ public enum SliceWork {
     _ slice: String, _ cluster: String, _ snapshot: RegisterSnapshot
   ) throws(AdminError) -> ChangePlan {
     var manifest = try manifest(slice, snapshot)
-    guard manifest.members.contains(where: { $0.cluster == cluster }) else {
-      let members = manifest.members.map(\.cluster).joined(separator: ", ")
-      throw .usage("\"\(cluster)\" is not a member of slice \(slice)", fix: "Members: \(members).")
-    }
-    manifest.members.removeAll { $0.cluster == cluster }
+    manifest.members.remove(at: try index(of: cluster, in: manifest))
     return try plan(manifest, snapshot)
+  }
+
+  /// Gives a member a free block as a further one.
+  public static func grow(
+    _ slice: String, _ cluster: String, _ snapshot: RegisterSnapshot
+  ) throws(AdminError) -> ChangePlan {
+    var manifest = try manifest(slice, snapshot)
+    let index = try index(of: cluster, in: manifest)
+    let held = manifest.members[index].furtherBlocks ?? []
+    guard manifest.network.overlay != .none else {
+      throw .usage("slice \(slice) has the overlay none, and no blocks", fix: "Nothing was sent.")
+    }
+    guard held.count < SliceMember.furtherBlockLimit,
+      let block = manifest.freeBlock(for: cluster, in: snapshot.table)
+    else {
+      let reason =
+        held.count < SliceMember.furtherBlockLimit
+        ? "slice \(slice) has no free block"
+        : "\(cluster) has \(held.count) further blocks in slice \(slice), which is the limit"
+      throw .usage("\(reason)", fix: "Move some namespaces to a new slice with larger blocks.")
+    }
+    manifest.members[index].furtherBlocks = held + [block]
+    return try plan(manifest, snapshot)
+  }
+
+  private static func index(of cluster: String, in manifest: SliceManifest) throws(AdminError)
+    -> Int
+  {
+    if let index = manifest.members.firstIndex(where: { $0.cluster == cluster }) { return index }
+    let members = manifest.members.map(\.cluster).joined(separator: ", ")
+    throw .usage(
+      "\"\(cluster)\" is not a member of slice \(manifest.name)", fix: "Members: \(members).")
   }
 
   /// Through the document, so that the same rules are checked as of a manifest in a file.
@@ -103,6 +131,8 @@ public enum SliceWork {
         for (index, member) in wanted.members.enumerated() {
           let present = known.members.first { $0.cluster == member.cluster }
           wanted.members[index].block = member.block ?? present?.block
+          let further = member.furtherBlocks ?? present?.furtherBlocks
+          wanted.members[index].furtherBlocks = further == [] ? nil : further
           wanted.members[index].rank = member.rank ?? present?.rank
         }
         known.members.sort { $0.cluster < $1.cluster }

@@ -96,7 +96,10 @@ public enum Reports {
         "\(member.cluster)",
         Table.Cell(member.state.rawValue, member.state == .active ? .good : .warning),
         Table.Cell(
-          member.block.map { "\($0)" + (member.blockCIDR.map { " (\($0))" } ?? "") }),
+          member.block.map { index in
+            let further = (member.furtherBlockCIDRs ?? []).map { ", \($0)" }.joined()
+            return "\(index)" + (member.blockCIDR.map { " (\($0)\(further))" } ?? "")
+          }),
         Table.Cell(member.namespaces.joined(separator: ",")),
         Table.Cell(member.endpoints.joined(separator: ",")), Table.Cell(member.detail),
       ]

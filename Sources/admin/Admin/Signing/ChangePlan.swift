@@ -68,7 +68,8 @@ public struct ChangePlan: Hashable, Sendable {
         && change.fields.contains { field in
           ["cidr", "ipv6Cidr", "maxClusters", "overlay", "topology", "block"].contains(
             where: field.field.hasPrefix)
-            || (field.field == "namespaces" && !items(field.old).isSubset(of: items(field.new)))
+            || (["namespaces", "furtherBlocks"].contains(field.field)
+              && !items(field.old).isSubset(of: items(field.new)))
         }
     }
   }

@@ -90,6 +90,16 @@ public struct Revision: Hashable, Sendable {
     }
   }
 
+  /// Whether its peers know further blocks. Their right to NodeTables came with the same release.
+  var knowsFurtherBlocks: Bool {
+    objects.contains { item in
+      item.type == .clusterRoles
+        && (item.object.json["rules"]?.array ?? []).contains {
+          $0["resources"]?.array?.contains(.string(ResourceType.nodeTables.plural)) == true
+        }
+    }
+  }
+
   var knowsSpreads: Bool { objects.contains { $0.id.key.name == "starling-spread" } }
 
   private func hasVariable(_ name: String, in policy: String) -> Bool {

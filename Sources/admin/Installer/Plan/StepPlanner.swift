@@ -67,6 +67,7 @@ struct StepPlanner {
   private var problems: [InstallProblem] {
     var out = survey.settingsProblems
     guard !force else { return out }
+    if purpose == .rollback, !wanted.knowsFurtherBlocks { out += furtherBlockProblems }
     out += (changes.conflicts + overwritten).map {
       InstallProblem(
         "your edit of \($0) would be lost, because \(purpose == .install ? "this install" : "the release") may change that field",
@@ -82,6 +83,17 @@ struct StepPlanner {
           "the node \($0) is not ready",
           fix: "Its agent cannot be replaced. Repair or delete the node.")
       }
+  }
+
+  /// An earlier release would drop the packets of its own further blocks, and of those of every other member.
+  private var furtherBlockProblems: [InstallProblem] {
+    facts.slices.flatMap { slice in
+      (slice.status["members"]?.array ?? []).filter { $0["furtherBlocks"] != nil }.map {
+        InstallProblem(
+          "the previous release cannot reach the further blocks of \($0["cluster"]?.string ?? "") in the slice \(slice.name)",
+          fix: "Give that member `furtherBlocks: []` first: starling edit slice \(slice.name)")
+      }
+    }
   }
 
   /// The edits of the namespace and the CRDs, which are applied as the release has them.

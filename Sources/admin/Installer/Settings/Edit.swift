@@ -73,7 +73,8 @@ struct EditSearch {
   ///
   /// - Parameter stored: those that an earlier plan has kept. Each ends when its field changes.
   func edits(besides stored: [Edit]) -> [Edit] {
-    let all = stored.filter { $0 == edit($0.path) } + resources + changes + removals
+    let found = (resources + changes).filter { !isFormerDefault($0) }
+    let all = stored.filter { $0 == edit($0.path) } + found + removals
     var out: [Edit] = []
     for edit in all.sorted(by: { $0.path.description < $1.path.description })
     where !out.contains(where: { edit.path.isWithin($0.path) }) {
@@ -90,6 +91,23 @@ struct EditSearch {
 
   private func edit(_ path: FieldPath) -> Edit {
     Edit(id: id, path: path, value: path.value(in: live.json))
+  }
+
+  /// The resources of the node agents in release 0.2.0, which left no `base` to compare with.
+  private static let formerAgents: JSON = {
+    let containers = [("agent", "100m", "128Mi"), ("feed", "20m", "256Mi")].map {
+      name, cpu, memory -> JSON in
+      let resources: JSON = [
+        "requests": ["cpu": .string(cpu), "memory": "32Mi"], "limits": ["memory": .string(memory)],
+      ]
+      return ["name": .string(name), "resources": resources]
+    }
+    return ["spec": ["template": ["spec": ["containers": .array(containers)]]]]
+  }()
+
+  private func isFormerDefault(_ edit: Edit) -> Bool {
+    base == nil && id == Release.agents && edit.value != nil
+      && edit.value == edit.path.value(in: Self.formerAgents)
   }
 
   /// These count with any owner, because the rollback of release 0.2.0 takes them over.

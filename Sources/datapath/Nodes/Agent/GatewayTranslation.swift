@@ -99,7 +99,7 @@ struct GatewayTranslation {
       [
         "\(remote) \(ip) saddr != \(slice.cidr) drop",
         // The answer to another gateway's call may take any tunnel.
-        "\(remote) oifname \(siblings) \(ip) daddr \(slice.block) accept",
+        "\(remote) oifname \(siblings) \(ip) daddr \(slice.blocks.nftRanges) accept",
         "iifname \(siblings) \(ip) saddr \(slice.cidr) ct direction reply \(isKnown) accept",
         "\(remote) \(isKnown) accept",
         "\(remote) ct status dnat meta l4proto \(slice.family == .v4 ? "icmp" : "icmpv6") accept",

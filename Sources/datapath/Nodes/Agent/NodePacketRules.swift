@@ -27,7 +27,7 @@ public enum NodePacketRules {
       forward.append(document.role == .node ? resets.atNode : resets.atGateway)
       switch document.role {
       case .gateway where document.translates:
-        let endpoints = EndpointRules(slice: slice.key, block: slice.block, targets(slice, []))
+        let endpoints = EndpointRules(slice: slice.key, blocks: slice.blocks, targets(slice, []))
         let translation = GatewayTranslation(slice)
         sets += self.sets(slice, endpoints, [])
         sets += translation.chains.map { "  chain \($0.name) {\n    \($0.rule)\n  }\n" }
@@ -38,7 +38,7 @@ public enum NodePacketRules {
       case .gateway: forward += gateway(slice)
       case .node:
         let endpoints = EndpointRules(
-          slice: slice.key, block: slice.block, targets(slice, attachments))
+          slice: slice.key, blocks: slice.blocks, targets(slice, attachments))
         sets += self.sets(slice, endpoints, attachments.filter { $0.slice == slice.key })
         tracking += endpoints.tracking
         prerouting += endpoints.translation
@@ -51,13 +51,19 @@ public enum NodePacketRules {
           (slice.overlay == .service ? service(slice) : pod(slice)).map { match + $0 }
       }
     }
-    let chains = [
-      chain("track", "filter hook prerouting priority raw; policy accept", tracking),
-      chain("prerouting", "nat hook prerouting priority dstnat; policy accept", prerouting),
-      chain("postrouting", "nat hook postrouting priority srcnat; policy accept", postrouting),
-      chain("clamp", "filter hook forward priority mangle; policy accept", clamp),
-      chain("forward", "filter hook forward priority filter; policy drop", forward),
+    // Every packet pays for each hook that has a chain, and an empty one of type `nat` is no exception.
+    let optional = [
+      ("track", "filter hook prerouting priority raw", tracking),
+      ("prerouting", "nat hook prerouting priority dstnat", prerouting),
+      ("postrouting", "nat hook postrouting priority srcnat", postrouting),
     ]
+    let chains =
+      optional.filter { !$2.isEmpty }.map { chain($0, "\($1); policy accept", $2) } + [
+        "  chain clamp {\n" + clamp.map { "    \($0)\n" }.joined() + "  }\n",
+        chain(
+          "forward", "filter hook forward priority filter; policy drop",
+          ["tcp flags & (syn | rst) == syn jump clamp"] + forward),
+      ]
     let body = (sets + chains + [input(document)]).joined()
     return "table \(table)\ndelete table \(table)\ntable \(table) {\n\(body)}\n"
   }
@@ -70,9 +76,13 @@ public enum NodePacketRules {
     guard document.role == .gateway else {
       return chain("input", "\(hook); policy drop", ["iifname \"lo\" accept"] + open)
     }
+    // One rule with `ct` would turn tracking on for all packets of the namespace (`nf_ct_netns_get` in nft_ct.c). Without a
+    // SYN nothing opens a connection, and a tunnel carries no UDP to the gateway's own address.
+    let stateless = ["tcp flags & (syn | ack) != syn accept", open[1]]
     let rules = [GatewayDevice.namePrefix, KernelReader.devicePrefix].flatMap { prefix in
       let device = "iifname \"\(prefix)*\""
-      return open.map { "\(device) \($0)" } + NodeRules.refusal(device)
+      return (document.translates ? open : stateless).map { "\(device) \($0)" }
+        + NodeRules.refusal(device)
     }
     let ports = document.translates ? [GatewayTranslation.unknownPorts] : []
     return chain("input", "\(hook); policy accept", rules + ports)
@@ -86,7 +96,7 @@ public enum NodePacketRules {
         filter?.add(link.address, toPod: "\(link.namespace)/\(link.pod)")
       }
       let device = document.translates ? slice.tunnelDevice : slice.device
-      script.add(filter, slice: slice.name, device: device, block: slice.block)
+      script.add(filter, slice: slice.name, device: device, blocks: slice.blocks)
     }
     return script
   }
@@ -152,7 +162,7 @@ public enum NodePacketRules {
     let to = "snat \(ip) to \(slice.nodeAddress)"
     return [
       "oifname \"\(slice.device)\" \(own) \(to)",
-      "\(own) ct status dnat ct original \(ip) daddr \(slice.block) \(to)",
+      "\(own) ct status dnat ct original \(ip) daddr \(slice.blocks.nftRanges) \(to)",
       "\(own) \(ip) daddr \(slice.cidr) \(to)",
     ]
   }
@@ -171,11 +181,11 @@ public enum NodePacketRules {
       "\(link) \(ip) saddr @src-\(slice.key) oifname \"\(slice.device)\" \(ip) daddr "
         + "\(slice.cidr) accept",
       // An endpoint of this node for a client of this node, both ways.
-      "\(link) ct status dnat ct direction reply ct original \(ip) daddr \(slice.block) accept",
+      "\(link) ct status dnat ct direction reply ct original \(ip) daddr \(slice.blocks.nftRanges) accept",
     ]
       + exported(
         slice,
-        "\(link) \(ip) saddr @src-\(slice.key) ct status dnat ct original \(ip) daddr \(slice.block)"
+        "\(link) \(ip) saddr @src-\(slice.key) ct status dnat ct original \(ip) daddr \(slice.blocks.nftRanges)"
       )
   }
 
@@ -200,11 +210,12 @@ public enum NodePacketRules {
       "\(members) \(to) accept",
       // Endpoints without a link: in the node's own network, or older than the plugin.
       "iifname \"\(agentLink)\" ct status dnat ct direction reply ct original \(ip) daddr "
-        + "\(slice.block) accept",
+        + "\(slice.blocks.nftRanges) accept",
       "oifname \"\(agentLink)\" ct direction reply ct state established,related "
         + "\(ip) saddr \(slice.cidr) accept",
     ] + exported(slice, "\(remote) ct status dnat") + exported(slice, "\(from) ct status dnat")
-      + exported(slice, "\(members) ct status dnat ct original \(ip) daddr \(slice.block)")
+      + exported(
+        slice, "\(members) ct status dnat ct original \(ip) daddr \(slice.blocks.nftRanges)")
       + NodeRules.refusal(remote)
   }
 
@@ -214,11 +225,11 @@ public enum NodePacketRules {
     let nodes = "\"\(slice.device)\""
     let tunnel = "\"\(slice.tunnelDevice)\""
     return [
-      "iifname \(tunnel) oifname \(nodes) \(ip) saddr \(slice.cidr) \(ip) daddr \(slice.block) "
+      "iifname \(tunnel) oifname \(nodes) \(ip) saddr \(slice.cidr) \(ip) daddr \(slice.blocks.nftRanges) "
         + "accept",
-      "iifname \(nodes) oifname \(tunnel) \(ip) saddr \(slice.block) \(ip) daddr \(slice.cidr) "
+      "iifname \(nodes) oifname \(tunnel) \(ip) saddr \(slice.blocks.nftRanges) \(ip) daddr \(slice.cidr) "
         + "accept",
-      "iifname \(nodes) oifname \(nodes) \(ip) saddr \(slice.block) \(ip) daddr \(slice.block) "
+      "iifname \(nodes) oifname \(nodes) \(ip) saddr \(slice.blocks.nftRanges) \(ip) daddr \(slice.blocks.nftRanges) "
         + "accept",
     ]
   }
@@ -228,9 +239,7 @@ public enum NodePacketRules {
     -> [String]
   {
     let size = mtu - (slice.family == .v4 ? 40 : 60)
-    let rule =
-      "tcp flags & (syn|rst) == syn tcp option maxseg size > \(size) "
-      + "tcp option maxseg size set \(size)"
+    let rule = "tcp option maxseg size > \(size) tcp option maxseg size set \(size)"
     return ["iifname", "oifname"].map { "\($0) \"\(device)\" \(rule)" }
   }
 

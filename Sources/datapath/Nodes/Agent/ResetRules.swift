@@ -25,7 +25,8 @@ struct ResetRules {
     let behind = Set(slice.nodes.flatMap(\.behind))
     let ranges = behind.filter { $0.length < slice.family.bits }
     let addresses = own.union(slice.nodes.map(\.address) + behind.map(\.network))
-    return "oifname \"\(slice.tunnelDevice)\" \(ip) daddr \(slice.block) \(ip) saddr \(slice.cidr) "
+    return
+      "oifname \"\(slice.tunnelDevice)\" \(ip) daddr \(slice.blocks.nftRanges) \(ip) saddr \(slice.cidr) "
       + "\(ip) daddr != \(Self.list(addresses)) "
       + (ranges.isEmpty ? "" : "\(ip) daddr != \(Self.list(ranges)) ") + Self.reset
   }

@@ -65,6 +65,7 @@ public struct Neighbourhood: Sendable {
           name: slice.name, overlay: slice.overlay, cidr: slice.cidr, block: slice.block,
           nodeAddress: own.address, network: slice.network, tunnelMTU: slice.tunnelMTU)
         (part.ipv6Cidr, part.gateways) = (slice.ipv6Cidr, slice.gateways)
+        part.furtherBlocks = slice.furtherBlocks
         parts[slice.name] = part
       }
     }

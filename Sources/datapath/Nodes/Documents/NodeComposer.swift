@@ -26,7 +26,7 @@ public struct NodeComposer: Sendable {
 
   private struct Surrounded: Equatable, Sendable {
     var lists: [[Neighbour]]
-    var blocks: [IPPrefix?]
+    var blocks: [IPPrefix]
     var underlay: IPAddress
     var own: [IPAddress]
   }
@@ -297,20 +297,19 @@ public struct NodeComposer: Sendable {
   private mutating func add(
     _ lists: [[Neighbour]], to out: inout WrittenPart, at underlay: IPAddress
   ) {
-    let (block, twin) = (out.part.block, out.part.ipv6Cidr?.embedding(out.part.block))
+    let (blocks, ranges) = (out.part.blocks, out.part.blocks.withTwins(in: out.part.ipv6Cidr))
     let input = Surrounded(
-      lists: lists, blocks: [block, twin], underlay: underlay,
+      lists: lists, blocks: ranges, underlay: underlay,
       own: out.part.endpoints.map(\.address))
     var texts = nodes.removeValue(forKey: out.part.name) ?? Memo()
     let found = neighbours.output(for: out.part.name, input) {
       var others = lists.joined().filter {
         $0.underlay != underlay && $0.underlay.family == underlay.family
-          && block.contains($0.address)
+          && blocks.hold($0.address)
       }.withSingleClaims(besides: input.own)
       // The shards of a slice that has got another block arrive one by one.
-      for index in others.indices
-      where !others[index].behind.allSatisfy({ block.contains($0) || twin?.contains($0) == true }) {
-        others[index].behind = []
+      for index in others.indices where !others[index].behind.allSatisfy({ ranges.hold($0) }) {
+        others[index].behind.removeAll { !ranges.hold($0) }
       }
       defer { texts.endRound() }
       return (

@@ -77,6 +77,7 @@ extension SlicePart {
     var twin = self
     (twin.overlay, twin.chunk) = (.service, nil)
     (twin.cidr, twin.block) = (prefix.embedding(cidr), prefix.embedding(block))
+    twin.furtherBlocks = furtherBlocks.map(prefix.embedding)
     twin.diversions.removeAll { $0.clusterIP.address.family == family }
     twin.nodeAddress = prefix.embedding(nodeAddress)
     for index in gateways.indices {
@@ -109,12 +110,13 @@ extension SlicePart {
     for address in sources + endpoints.flatMap({ [$0.address, $0.target] }) {
       try checkFamily(address)
     }
+    let blocks = blocks
     for neighbour in gateways + nodes {
       try checkFamily(neighbour.address)
       guard neighbour.underlay.family == underlay else {
         throw FieldProblem("\(name): \(neighbour.underlay) is not of the underlay's family")
       }
-      if let other = neighbour.behind.first(where: { !block.contains($0) }) {
+      if let other = neighbour.behind.first(where: { !blocks.hold($0) }) {
         try checkFamily(other.network)
         throw FieldProblem("\(name): \(other) lies outside of the block")
       }

@@ -60,18 +60,18 @@ public enum MirrorPlanner {
   ///
   /// - Parameters:
   ///   - peers: the facts of all admitted clusters, each once.
-  ///   - spreads: the condition `Spread`, keyed by slice.
+  ///   - conditions: those that only some slices have, keyed by slice.
   public static func desired(
     _ view: ClustersetView, peers: [PeerFacts], cluster: String, _ objects: ClusterObjects,
-    outcomes: [String: SliceOutcome] = [:], spreads: [String: Condition] = [:], now: WallTime
+    outcomes: [String: SliceOutcome] = [:], conditions: [String: [Condition]] = [:], now: WallTime
   ) -> [DesiredObject] {
     let own = Dictionary(view.slices(of: cluster).map { ($0.name, $0) }) { $1 }
     let applied = objects.all(.slices).compactMap { SliceObject($0)?.object }
     var slices = applied.map { object in
       let slice = own[object.name]
       let wanted = outcomes[object.name]?.status(
-        of: object, mirror: slice.map { status($0, cluster, nil, object, now) },
-        member: slice.map { ready($0, cluster) }, spread: spreads[object.name], now: now)
+        of: object, mirror: slice.map { status($0, cluster, [], object, now) },
+        member: slice.map { ready($0, cluster) }, others: conditions[object.name] ?? [], now: now)
       return DesiredObject(.slices, object.key, status: wanted, extent: .status)
     }
     let names = Set(applied.map(\.name))
@@ -79,7 +79,7 @@ public enum MirrorPlanner {
       DesiredObject(
         .slices, ObjectKey(name: slice.name),
         status: status(
-          slice, cluster, spreads[slice.name],
+          slice, cluster, conditions[slice.name] ?? [],
           objects[ObjectID(.slices, ObjectKey(name: slice.name))], now))
     }
     let members = peers.sorted { $0.cluster < $1.cluster }.map { facts -> DesiredObject in
@@ -124,7 +124,7 @@ public enum MirrorPlanner {
   }
 
   private static func status(
-    _ slice: SliceView, _ cluster: String, _ spread: Condition?, _ observed: KubernetesObject?,
+    _ slice: SliceView, _ cluster: String, _ others: [Condition], _ observed: KubernetesObject?,
     _ now: WallTime
   ) -> JSON {
     let members = slice.members.map { member -> JSON in
@@ -132,6 +132,8 @@ public enum MirrorPlanner {
         "cluster": .string(member.cluster),
         "namespaces": .array(member.namespaces.map { .string($0) }),
         "block": member.block.map { .string("\($0)") }, "active": .bool(member.isActive),
+        "furtherBlocks": member.furtherBlocks.isEmpty
+          ? nil : .array(member.furtherBlocks.map { .string("\($0)") }),
       ])
     }
     let problems = slice.problems.prefix(problemLimit).map { problem -> JSON in
@@ -152,7 +154,7 @@ public enum MirrorPlanner {
       "observedGeneration": observed.flatMap {
         $0.status["observedGeneration"] == nil ? nil : .integer($0.generation)
       },
-      "conditions": [ready(slice, cluster), spread].compactMap { $0 }.json(for: observed, now: now),
+      "conditions": ([ready(slice, cluster)] + others).json(for: observed, now: now),
     ])
   }
 }

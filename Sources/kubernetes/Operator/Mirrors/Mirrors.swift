@@ -8,7 +8,8 @@ internal import Slices
 struct Mirrors: Sendable {
   private let configuration: ClusterPlanner.Configuration
   private var facts: [MirrorPlanner.PeerFacts] = []
-  private var spreads: [String: Condition] = [:]
+  /// The conditions that only some slices have, keyed by slice.
+  private var conditions: [String: [Condition]] = [:]
   private var kept: [ObjectDiffer.Action] = []
   private var hasNewOutcomes = false
   /// The results for Slice objects with a spec, keyed by slice.
@@ -20,22 +21,23 @@ struct Mirrors: Sendable {
 
   /// - Parameter leader: the node ID of this cluster's leader, in hexadecimal digits.
   mutating func actions(
-    _ plan: ClusterPlan, leader: String, _ objects: ClusterObjects, changed: Changes<ObjectID>,
-    now: WallTime
+    _ plan: ClusterPlan, leader: String, addresses: AddressWarnings, _ objects: ClusterObjects,
+    changed: Changes<ObjectID>, now: WallTime
   ) -> [ObjectDiffer.Action] {
     let facts = facts(of: plan, leader: leader)
-    let spreads = SpreadPlanner.conditions(plan.spreads)
+    let conditions = SpreadPlanner.conditions(plan.spreads).mapValues { [$0] }
+      .merging(addresses.conditions.mapValues { [$0] }, uniquingKeysWith: +)
     let isTouched =
-      exchange(&hasNewOutcomes, with: false) || spreads != self.spreads
+      exchange(&hasNewOutcomes, with: false) || conditions != self.conditions
       || changed.contains { MirrorPlanner.managed.contains($0.type) }
     guard isTouched || plan.observation.change != ViewChange() || facts != self.facts else {
       return kept
     }
-    (self.facts, self.spreads) = (facts, spreads)
+    (self.facts, self.conditions) = (facts, conditions)
     let desired =
       MirrorPlanner.desired(
         plan.view, peers: facts, cluster: configuration.cluster, objects, outcomes: outcomes,
-        spreads: spreads, now: now)
+        conditions: conditions, now: now)
       + ClusterProfiles.desired(
         plan.view, peers: facts, configuration, objects, now: now)
     kept = ObjectDiffer.actions(

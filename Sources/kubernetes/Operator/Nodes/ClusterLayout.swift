@@ -11,6 +11,7 @@ struct ClusterLayout: Sendable {
     var cidr: IPPrefix
     var ipv6Cidr: IPPrefix?
     var block: IPPrefix
+    var furtherBlocks: [IPPrefix]
     var network: UInt32
     var namespaces: [String]
     /// Ascending by replica.
@@ -109,7 +110,7 @@ struct ClusterLayout: Sendable {
       while number == 0 || !networks.insert(number).inserted { number = (number + 1) & 0xff_ffff }
       return Slice(
         name: slice.name, overlay: network.overlay, cidr: cidr, ipv6Cidr: network.ipv6Cidr,
-        block: block, network: number,
+        block: block, furtherBlocks: slice.member(cluster)?.furtherBlocks ?? [], network: number,
         namespaces: namespaces.filter { $0.value == slice.name }.keys.sorted(),
         gateways: gateways(of: slice.name, in: block), tunnelMTU: frames.mtu(of: slice.name))
     }

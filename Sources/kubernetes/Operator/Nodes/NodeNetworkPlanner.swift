@@ -29,6 +29,8 @@ public struct NodeNetworkPlanner: Sendable {
   private struct Count: Hashable, Sendable {
     var with = 0
     var without = 0
+    /// The Pods that need an address of the node's chunk.
+    var linked = 0
   }
 
   /// The statements for people that hold now.
@@ -37,6 +39,9 @@ public struct NodeNetworkPlanner: Sendable {
   private(set) var rollout = EndpointRollout()
   /// The reasons why a node does not serve slices, keyed by slice.
   private(set) var failures: [String: String] = [:]
+
+  /// How full the Pod ranges are, in the slices that have any.
+  private(set) var addressUse: [AddressUse] = []
 
   /// The NodeNetworks whose outstanding request takes an endpoint from clients.
   private(set) var removals: Set<ObjectID> = []
@@ -173,7 +178,10 @@ public struct NodeNetworkPlanner: Sendable {
         || ($0.type == .pods && $0.key.namespace == layout.pods.namespace)
     }
     if mayHaveMoved { out.formUnion(places.replace(path.findPlaces(in: layout, objects))) }
-    guard hasSliceChanges || mayHaveMoved || !out.isEmpty else { return out }
+    // A node may be waiting for the address of an endpoint that has gone.
+    guard hasSliceChanges || mayHaveMoved || !out.isEmpty || places.lacksAddresses else {
+      return out
+    }
     let linked = Set(layout.slices.filter { path.overlay(of: $0) == .pod }.map(\.name))
     return out.union(places.allot(layout.slices, linked: linked, plan.allocators, written))
   }
@@ -186,12 +194,27 @@ public struct NodeNetworkPlanner: Sendable {
     for place in dirty { planPlace(place, pass) }
     if !path.needsDestinations { access.forgetDestinations() }
     path.end(pass)
+    if !dirty.isEmpty || pass.hasSliceChanges { addressUse = layout.slices.flatMap(podRangeUse) }
     // Events refer to the slice's object, which may appear later.
     if !dirty.isEmpty || pass.hasSliceChanges || !pass.services.planned.isEmpty
       || pass.changed.contains(where: { $0.type == .slices || $0.type == .networkPolicies })
     {
       statements = findings(pass.plan.view, pass.objects)
     }
+  }
+
+  private func podRangeUse(of slice: ClusterLayout.Slice) -> [AddressUse] {
+    guard path.overlay(of: slice) == .pod else { return [] }
+    let ranges = AddressUse(
+      podRangesOf: slice.name, nodes: places.underlays.count,
+      blocks: [slice.block] + slice.furtherBlocks)
+    let linked = counts.lazy.map { (node: $0.key, pods: $0.value[slice.name]?.linked ?? 0) }
+    guard let size = PodChunks(block: slice.block)?.size,
+      let (node, pods) = linked.max(by: { ($0.pods, $1.node) < ($1.pods, $0.node) })
+    else { return [ranges] }
+    return [
+      ranges, AddressUse(.podAddresses(node: node), of: slice.name, needed: pods, limit: size),
+    ]
   }
 
   private func findings(_ view: ClustersetView, _ objects: ClusterObjects) -> Set<
@@ -281,12 +304,14 @@ public struct NodeNetworkPlanner: Sendable {
       name: slice.name, overlay: path.overlay(of: slice), cidr: slice.cidr, block: slice.block,
       nodeAddress: address, network: slice.network, tunnelMTU: slice.tunnelMTU)
     (part.ipv6Cidr, part.chunk) = (slice.ipv6Cidr, places.slices[slice.name]?.chunks[place])
+    part.furtherBlocks = slice.furtherBlocks
     part.gateways = slice.gateways.neighbours(
       of: underlay, leaders: isWriter ? nil : written[place, slice.name])
     let pods = all.filter { layout.namespaces[$0.key.namespace] == slice.name }
     let callers = pods.filter { !$0.pod.isOptedOut }
-    let count = addSources(
+    var count = addSources(
       callers.filter { !named.waiting.contains($0.key) }.map(\.pod), of: slice, to: &part)
+    if part.overlay == .pod { count.linked = callers.count { !$0.pod.usesHostNetwork } }
     counts[place]?[slice.name] = count
     if part.overlay == .pod {
       part.namespaces = slice.namespaces

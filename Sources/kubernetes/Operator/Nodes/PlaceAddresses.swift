@@ -16,6 +16,9 @@ struct PlaceAddresses: Sendable {
   /// The keys of `underlays`, ascending.
   private var names: [String] = []
 
+  /// True if a place has no address in some slice.
+  var lacksAddresses: Bool { slices.values.contains { $0.addresses.count < names.count } }
+
   /// Replaces the places, and returns those that came, went or moved.
   mutating func replace(_ places: [String: [IPAddress]]) -> Set<String> {
     let new = places.compactMapValues { all in all.first { $0.family == .v4 } ?? all.first }
@@ -39,7 +42,7 @@ struct PlaceAddresses: Sendable {
       for name in names { new.addresses[name] = allocations[.node(name)] }
       if linked.contains(slice.name), let chunks = PodChunks(block: slice.block) {
         let known = names.reduce(into: [:]) { $0[$1] = written[$1, slice.name]?.chunk }
-        new.chunks = chunks.allot(names, known: known)
+        new.chunks = chunks.allot(names, known: known, further: slice.furtherBlocks)
       }
       slices[slice.name] = new
       changed.formUnion(Self.differing(old[slice.name]?.addresses ?? [:], new.addresses))

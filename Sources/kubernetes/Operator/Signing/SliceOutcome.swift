@@ -27,7 +27,7 @@ public struct SliceOutcome: Hashable, Sendable {
   ///   - mirror: the status of the slice's mirror, if this cluster is a member.
   ///   - member: the mirror's condition `Ready`.
   public func status(
-    of object: KubernetesObject, mirror: JSON?, member: Condition?, spread: Condition? = nil,
+    of object: KubernetesObject, mirror: JSON?, member: Condition?, others: [Condition] = [],
     now: WallTime
   ) -> JSON? {
     guard object.uid == uid, object.generation == generation else { return nil }
@@ -47,7 +47,7 @@ public struct SliceOutcome: Hashable, Sendable {
         "the slice matches the spec as of changeset \(changeset)"),
       inForce, obstacle == nil ? member ?? ready : ready,
     ]
-    if let spread { conditions.append(spread) }
+    conditions += others
     if let obstacle {
       conditions.append(
         Condition(

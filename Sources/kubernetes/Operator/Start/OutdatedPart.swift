@@ -37,6 +37,7 @@ struct OutdatedPart {
         && (owners[endpoint.target] == namespace || endpoint.isOutside)
     }
     out.endpoints = (planned?.endpoints ?? []) + kept
+    keepFurtherBlocks(in: &out)
     if written.access?.isEnforced == true, planned?.access?.isEnforced != true {
       (out.access, out.rules) = (written.access, written.rules)
     }
@@ -54,6 +55,23 @@ struct OutdatedPart {
       out.imports = imports + old.filter { stays($0.service, beside: imported) }
     }
     return out
+  }
+
+  /// Keeps the blocks that the state lacks, and the addresses that the node and its Pods have in them.
+  private func keepFurtherBlocks(in part: inout SlicePart) {
+    let lacking = written.furtherBlocks.filter { !part.blocks.contains($0) }
+    guard !lacking.isEmpty, part.block == written.block else { return }
+    part.furtherBlocks = Array((part.furtherBlocks + lacking).prefix(SliceMember.furtherBlockLimit))
+    if lacking.hold(written.nodeAddress) { part.nodeAddress = written.nodeAddress }
+    if let chunk = written.chunk, lacking.hold(chunk) { part.chunk = chunk }
+    let (ranges, served) = (
+      lacking.withTwins(in: part.ipv6Cidr), Set(part.endpoints.map(\.address))
+    )
+    part.endpoints += written.endpoints.filter { endpoint in
+      ranges.hold(endpoint.address) && !served.contains(endpoint.address)
+        && (endpoint.isOutside
+          || all.place(of: endpoint.target)?.pod.namespace == endpoint.service?.namespace)
+    }
   }
 }
 

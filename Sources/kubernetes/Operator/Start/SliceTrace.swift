@@ -11,6 +11,7 @@ struct SliceTrace: Hashable, Sendable {
     case membership
     case member(String)
     case namespace(String)
+    case furtherBlock(IPPrefix)
     case ordinaryNames, aliases, enforcement
   }
 
@@ -23,6 +24,7 @@ struct SliceTrace: Hashable, Sendable {
     case .membership: true
     case .member(let other): found.member(other) != nil
     case .namespace(let name): own.includes(namespace: name)
+    case .furtherBlock(let block): own.blocks.contains(block)
     case .ordinaryNames: found.dns.ordinaryNames
     case .aliases: found.dns.clusterLocal
     case .enforcement: found.access.mode == .enforce
@@ -57,6 +59,7 @@ struct SliceTrace: Hashable, Sendable {
     var callers: [IPAddress: String] = [:]
     for part in objects.list(K8s.NodeNetwork.self).flatMap(\.slices) {
       add(part.access?.isEnforced == true ? .enforcement : .membership, to: part.name)
+      for block in part.furtherBlocks { add(.furtherBlock(block), to: part.name) }
       for address in part.sources { callers[address] = part.name }
     }
     // A namespace may have only clients. An address may have gone to a Pod of another namespace, so the label has to agree.

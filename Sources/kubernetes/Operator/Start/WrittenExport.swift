@@ -64,7 +64,7 @@ struct WrittenExport: Sendable {
         if let own = parts[name]?[cluster] {
           export.endpoints = endpoints(own, export.ports)
         } else if let member = view.slices[slice]?.member(cluster) {
-          let ranges = view.slices[slice]?.network?.ranges(of: member.block) ?? []
+          let ranges = view.slices[slice]?.network?.ranges(of: member.blocks) ?? []
           export.endpoints = endpoints(relayed[name] ?? [], within: ranges)
         }
         return WrittenExport(slice: slice, export: export, listsAll: parts[name]?[cluster] != nil)

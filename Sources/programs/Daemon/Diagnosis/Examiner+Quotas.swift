@@ -4,6 +4,7 @@ internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication
+internal import Slices
 
 extension Examiner {
   /// Returns the levels of this cluster's quotas.
@@ -11,6 +12,7 @@ extension Examiner {
     let state = try? await engine.read { [cluster] in $0.state.quotas(of: cluster) }
     var out = (state ?? []).map { QuotaLevel($0, of: "cluster/\(cluster)") }
     if let view = platform?.view { out += QuotaLevel.all(of: cluster, in: view) }
+    out += (platform?.passes.status.addressUse ?? []).map { QuotaLevel($0) }
     if let copy = stateCopyLevel() { out.append(copy) }
     return out
   }

@@ -144,6 +144,7 @@ extension APISliceMember {
       blockCIDR: member.block.map { "\($0)" }, namespaces: member.namespaces,
       endpoints: member.gateways.flatMap { $0.endpoints.map { "\($0)" } }, state: state,
       detail: problem?.message ?? "")
+    furtherBlockCIDRs = member.furtherBlocks.isEmpty ? nil : member.furtherBlocks.map { "\($0)" }
   }
 }
 

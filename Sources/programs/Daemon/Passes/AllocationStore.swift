@@ -3,7 +3,7 @@ internal import PeerIO
 internal import Slices
 
 /// Slice addresses that were given out, kept in the store so that they survive a restart: one line
-/// for each, `slice block key address`.
+/// for each, `slice block key address`. A line `slice block` names a further block; earlier releases skip it.
 struct AllocationStore: Sendable {
   static let name = "allocations"
 
@@ -13,9 +13,13 @@ struct AllocationStore: Sendable {
   static func load(from store: ChangesetStore) throws(StorageError) -> [String: AddressAllocator] {
     let text = String(decoding: try store.value(name) ?? [], as: UTF8.self)
     var blocks: [String: IPPrefix] = [:]
+    var further: [String: [IPPrefix]] = [:]
     var persisted: [String: [AddressAllocator.Key: IPAddress]] = [:]
     for line in text.split(separator: "\n") {
       let parts = line.split(separator: " ").map(String.init)
+      if parts.count == 2, let block = IPPrefix(parts[1]) {
+        further[parts[0], default: []].append(block)
+      }
       guard parts.count == 4, let block = IPPrefix(parts[1]),
         let key = AddressAllocator.Key(parts[2]), let address = IPAddress(parts[3])
       else { continue }
@@ -24,7 +28,8 @@ struct AllocationStore: Sendable {
     }
     return blocks.reduce(into: [:]) { out, entry in
       out[entry.key] = AddressAllocator(
-        block: entry.value, persisted: persisted[entry.key] ?? [:])
+        block: entry.value, furtherBlocks: further[entry.key] ?? [],
+        persisted: persisted[entry.key] ?? [:])
     }
   }
 
@@ -36,6 +41,7 @@ struct AllocationStore: Sendable {
       let last = old.removeValue(forKey: slice).flatMap {
         $0.allocator.block == allocator.block ? $0 : nil
       }
+      for block in allocator.furtherBlocks { out += "\(slice) \(block)\n".utf8 }
       var lines: [IPAddress: String] = Dictionary(minimumCapacity: allocator.allocations.count)
       for (key, address) in allocator.allocations {
         let kept = last?.allocator.holder(of: address) == key ? last?.lines[address] : nil

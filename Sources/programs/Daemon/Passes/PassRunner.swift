@@ -30,6 +30,7 @@ final class PassRunner: Sendable {
     var waiting: [GatewayReconciler.Waiting] = []
     var failures: [String: String] = [:]
     var spreads: [SpreadStatus] = []
+    var addressUse: [AddressUse] = []
     var servesNames = false
     /// The number of passes that have begun.
     var passes: UInt64 = 0
@@ -163,7 +164,7 @@ final class PassRunner: Sendable {
   private func keepView(of controller: Controller) {
     state.withLock {
       ($0.status.view, $0.status.reachability) = (controller.view, controller.reachability)
-      $0.status.spreads = controller.spreadStatuses
+      ($0.status.spreads, $0.status.addressUse) = (controller.spreadStatuses, controller.addressUse)
     }
   }
 

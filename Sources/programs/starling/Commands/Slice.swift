@@ -4,8 +4,8 @@ import Slices
 
 struct Slice: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Add a cluster to a slice, or remove it.",
-    subcommands: [JoinSlice.self, LeaveSlice.self])
+    abstract: "Add a cluster to a slice, remove it, or give it more addresses.",
+    subcommands: [JoinSlice.self, LeaveSlice.self, GrowSlice.self])
 
   struct JoinSlice: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -67,6 +67,28 @@ struct Slice: AsyncParsableCommand {
     func run() async throws {
       try await common.session().change(change.request()) { snapshot throws(AdminError) in
         try SliceWork.leave(slice, cluster, snapshot)
+      }
+    }
+  }
+
+  struct GrowSlice: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "grow", abstract: "Give a cluster a further block of a slice's addresses.",
+      discussion: """
+        Addresses and connections stay. All members need a release that knows further blocks.
+
+        Example:
+          starling slice grow blue us-1 --wait
+        """)
+
+    @Argument(help: "Name of the slice.", completion: .names(.slices)) var slice: String
+    @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
+    @OptionGroup var change: ChangeOptions
+    @OptionGroup var common: CommonOptions
+
+    func run() async throws {
+      try await common.session().change(change.request()) { snapshot throws(AdminError) in
+        try SliceWork.grow(slice, cluster, snapshot)
       }
     }
   }

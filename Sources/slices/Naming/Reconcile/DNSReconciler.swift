@@ -45,6 +45,7 @@ public struct DNSReconciler: Sendable {
   }
 
   private var made: [String: Made] = [:]
+  private var last: NamingTable?
   private var serial: UInt32 = 0
 
   public init() {}
@@ -107,10 +108,13 @@ public struct DNSReconciler: Sendable {
     let complete = memberships.filter { !input.doubt.covers($0.slice) }.map {
       ($0.slice, $0.member)
     }
-    return NamingTable(
+    let table = NamingTable(
       zones: input.zones, slices: slices.compactMap { next[$0.name]?.names },
       clients: input.clients, servers: input.servers, serial: serial,
-      isComplete: input.doubt.isEmpty, completeSlices: Dictionary(uniqueKeysWithValues: complete))
+      isComplete: input.doubt.isEmpty, completeSlices: Dictionary(uniqueKeysWithValues: complete),
+      previous: last)
+    last = table
+    return table
   }
 }
 

@@ -19,9 +19,15 @@ public struct ClientViews: Sendable {
     self.others = others
   }
 
+  func isSame(as other: ClientViews) -> Bool {
+    clients == other.clients && others == other.others
+      && ranges.elementsEqual(other.ranges) { $0.prefix == $1.prefix && $0.slices == $1.slices }
+  }
+
   /// The sets of several slices that one client sees.
   var combinations: Set<Set<String>> {
-    Set(([others] + clients.values + ranges.map(\.slices)).filter { $0.count > 1 })
+    Set(([others] + ranges.map(\.slices)).filter { $0.count > 1 })
+      .union(clients.values.lazy.filter { $0.count > 1 })
   }
 }
 
@@ -34,7 +40,14 @@ struct ClientIndex: Sendable {
   /// Indices of slices, ascending within a run.
   private(set) var slices: [Int] = []
 
+  private let source: (views: ClientViews, names: [String])
+
+  func isOf(_ views: ClientViews, slices names: [String]) -> Bool {
+    source.names == names && source.views.isSame(as: views)
+  }
+
   init(_ views: ClientViews, slices names: [String]) {
+    source = (views, names)
     var runs: [Set<String>: NameTable.Slab] = [:]
     var flat: [Int] = []
     func run(_ set: Set<String>) -> NameTable.Slab {

@@ -47,16 +47,20 @@ public final class NamingTable: Sendable {
   ///   - zones: the zones of slice names, from the genesis. Invalid names are left out.
   ///   - servers: the addresses of this server, for `ns.dns.<zone>`. Wildcards are left out: a query that arrives
   ///     at another address gets that one.
+  ///   - previous: a table whose index of clients may still fit.
   public init(
     zones: [String] = [slicesZone], slices: [SliceNames] = [],
     clients: ClientViews = ClientViews(), servers: [IPAddress] = [], serial: UInt32 = 1,
     negativeTTL: UInt32 = 1, clientOption: UInt16 = defaultClientOption,
     forwarders: [IPPrefix] = [], isComplete: Bool = true,
-    completeSlices: [String: MemberView] = [:]
+    completeSlices: [String: MemberView] = [:], previous: NamingTable? = nil
   ) {
     let slices = slices.sorted { $0.slice < $1.slice }
     self.slices = slices
-    self.clients = ClientIndex(clients, slices: slices.map(\.slice))
+    let order = slices.map(\.slice)
+    self.clients =
+      previous.flatMap { $0.clients.isOf(clients, slices: order) ? $0.clients : nil }
+      ?? ClientIndex(clients, slices: order)
     self.serial = serial
     self.negativeTTL = negativeTTL
     self.clientOption = clientOption

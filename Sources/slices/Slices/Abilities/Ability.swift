@@ -19,6 +19,7 @@ public enum Ability: Int, CaseIterable, Sendable {
   case rotationGrace
   /// It takes the floor of a compaction after the writes that were signed again, and lets those overdraw a quota.
   case compactionRounds
+  case furtherBlocks
 
   public var name: String { "\(self)" }
 }

@@ -11,6 +11,7 @@ public struct AccessCompiler: Equatable, Sendable {
   /// The rules for the calls of other clusters, by pattern.
   private let incoming: [String: [AccessRule]]
   private var blocks: [String: [IPPrefix]] = [:]
+  private var gateways: [IPAddress] = []
   private var outbound: [AccessFilter.Destination] = []
   /// The rules for the calls of this cluster.
   public let rules: OutboundRules
@@ -35,7 +36,10 @@ public struct AccessCompiler: Equatable, Sendable {
     isEnforced = slice.access.mode == .enforce
     for member in slice.members
     where member.isActive && member.cluster != cluster && member.block != nil {
-      blocks[member.cluster] = slice.network?.ranges(of: member.block)
+      blocks[member.cluster] = slice.network?.ranges(of: member.blocks)
+      gateways += (slice.network?.ranges(of: member.block) ?? []).compactMap {
+        AddressAllocator.gateway(0, in: $0)
+      }
     }
     let foreign = slice.access.rules.filter { [blocks] rule in
       rule.source.cluster.map { blocks[$0] != nil } ?? true
@@ -67,6 +71,11 @@ public struct AccessCompiler: Equatable, Sendable {
     }
   }
 
+  /// Gives a filter of the same rules the destinations that its callers have now.
+  public func updateOutbound(of filter: inout AccessFilter) {
+    filter.outbound = OutboundRules.part(of: outbound, for: filter.callingGroups)
+  }
+
   /// Returns the filter of a node with these callers and these exported endpoints.
   public func filter(callers: Callers, endpoints: [ExportedEndpoint]) -> AccessFilter {
     var out = AccessFilter(isEnforced: isEnforced)
@@ -75,7 +84,7 @@ public struct AccessCompiler: Equatable, Sendable {
         out.groups[name, default: []].append(address)
       }
     }
-    out.outbound = OutboundRules.part(of: outbound, for: out.callingGroups)
+    updateOutbound(of: &out)
     var table = DestinationTable(incoming) {
       Permit(rule: $0.name, blocks: $0.source.cluster.flatMap { blocks[$0] } ?? [])
     }
@@ -83,8 +92,7 @@ public struct AccessCompiler: Equatable, Sendable {
       _ = table.add(endpoint.address, of: endpoint.service, endpoint.ports, limit: .max)
     }
     out.inbound = table.destinations
-    out.gateways = blocks.values.joined().compactMap { AddressAllocator.gateway(0, in: $0) }
-      .sorted()
+    out.gateways = gateways.sorted()
     return out
   }
 }

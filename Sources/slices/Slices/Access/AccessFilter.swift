@@ -7,7 +7,7 @@ public struct AccessFilter: Hashable, Sendable {
     var rule: String
     /// The callers on this node, a key of `groups`; `nil`: all.
     var group: String?
-    /// The calling cluster's block in each family; empty: all clusters.
+    /// The calling cluster's blocks in each family; empty: all clusters.
     var blocks: [IPPrefix] = []
     /// A port that clients dial; `nil`: all.
     var port: PolicyPort?

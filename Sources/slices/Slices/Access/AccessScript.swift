@@ -22,7 +22,7 @@ public struct AccessScript: Hashable, Sendable {
   private var objects: Set<String> = []
   private var sets: [String: [IPAddress]] = [:]
   private var chains: [String: [String]] = [:]
-  /// On a node: the destinations, keyed by the chain that decides.
+  /// The destinations, keyed by the chain that decides.
   private var jumps: [String: [Jump]] = [:]
 
   private struct Jump: Hashable, Sendable {
@@ -36,11 +36,13 @@ public struct AccessScript: Hashable, Sendable {
 
   public var isEmpty: Bool { chains.isEmpty }
 
-  /// Adds a slice's filter for the family of `block`, which is this cluster's block.
-  public mutating func add(_ filter: AccessFilter?, slice: String, device: String, block: IPPrefix)
-  {
-    guard let filter else { return }
-    let part = Part(slice: slice, family: block.network.family, isEnforced: filter.isEnforced)
+  /// Adds a slice's filter for the family of `blocks`, which are this cluster's.
+  public mutating func add(
+    _ filter: AccessFilter?, slice: String, device: String, blocks: [IPPrefix]
+  ) {
+    guard let filter, let family = blocks.first?.network.family else { return }
+    let part = Part(slice: slice, family: family, isEnforced: filter.isEnforced)
+    let block = blocks.nftRanges
     for group in Set(filter.groups.keys).union([AccessFilter.everyone]) {
       objects.insert("set inet \(Self.table) \(part.set(group)) { type \(part.type); }")
       sets[part.set(group)] = Set(filter.groups[group] ?? []).filter { $0.family == part.family }
@@ -99,14 +101,9 @@ public struct AccessScript: Hashable, Sendable {
         listed.append(Jump(address: address, number: index))
       }
     }
-    if place == .node {
-      jumps[chain] = listed
-      objects.insert("map inet \(Self.table) \(Self.map(chain)) { type \(part.type) : verdict; }")
-      rules.insert("\(address) vmap @\(Self.map(chain))", at: 0)
-    } else if !listed.isEmpty {
-      rules.insert(
-        "\(address) vmap \(Self.list(Self.elements(Self.numbers(listed), chain)))", at: 0)
-    }
+    jumps[chain] = listed
+    objects.insert("map inet \(Self.table) \(Self.map(chain)) { type \(part.type) : verdict; }")
+    rules.insert("\(address) vmap @\(Self.map(chain))", at: 0)
     objects.insert(
       "set inet \(Self.table) \(chain) { type \(part.type) . \(part.type) . inet_proto . inet_service; flags dynamic, timeout; timeout 1d; size \(AccessCounts.flowLimit); }"
     )
@@ -118,9 +115,8 @@ public struct AccessScript: Hashable, Sendable {
     return chain
   }
 
-  /// On a node, joins the destinations with equal permits and sorts them, so that a chain keeps its number.
+  /// Joins the destinations with equal permits and sorts them, so that a chain keeps its number.
   private func merged(_ all: [AccessFilter.Destination]) -> [AccessFilter.Destination] {
-    guard place == .node else { return all }
     var addresses: [[AccessFilter.Permit]: [IPAddress]] = [:]
     for destination in all {
       guard let own = destination.addresses else { continue }
@@ -173,10 +169,9 @@ public struct AccessScript: Hashable, Sendable {
       out += "\(part.ip) saddr @\(part.set(group)) "
     }
     if !permit.blocks.isEmpty {
-      guard let block = permit.blocks.first(where: { $0.network.family == part.family }) else {
-        return nil
-      }
-      out += "\(part.ip) saddr \(block) "
+      let blocks = permit.blocks.filter { $0.network.family == part.family }
+      guard !blocks.isEmpty else { return nil }
+      out += "\(part.ip) saddr \(blocks.nftRanges) "
     }
     if let port = permit.port {
       out +=

@@ -1,6 +1,6 @@
 public import Base
 
-/// Allots addresses inside the own cluster's block, alone and for good: the same key gets the same
+/// Allots addresses inside the own cluster's blocks, alone and for good: the same key gets the same
 /// address again after a restart, and as a rule also after the loss of what was persisted, since the
 /// first choice follows from the key.
 ///
@@ -47,7 +47,9 @@ public struct AddressAllocator: Hashable, Sendable {
   }
 
   public let block: IPPrefix
-  /// The allocated addresses, keyed by purpose. Persist them unchanged; see `init(block:persisted:)`.
+  /// Blocks of the same size and layout, for the keys that find no room in `block`.
+  public private(set) var furtherBlocks: [IPPrefix]
+  /// The allocated addresses, keyed by purpose. Persist them unchanged; see `init(block:furtherBlocks:persisted:)`.
   public private(set) var allocations: [Key: IPAddress] = [:]
   private var holders: [IPAddress: Key] = [:]
   /// The last keys of released addresses that clients may still use. Other keys get such an address only in a full block.
@@ -67,15 +69,37 @@ public struct AddressAllocator: Hashable, Sendable {
   /// The limit on absent endpoints whose addresses are kept. They get a quarter of the block at most.
   static let absenceLimit = 1024
 
-  /// Allocations outside the block or with an address twice are dropped: they are of another block.
-  public init(block: IPPrefix, persisted: [Key: IPAddress] = [:]) {
+  /// Allocations outside the blocks or with an address twice are dropped: they are of another block.
+  public init(block: IPPrefix, furtherBlocks: [IPPrefix] = [], persisted: [Key: IPAddress] = [:]) {
     self.block = block
+    self.furtherBlocks = furtherBlocks
     for (key, address) in persisted.sorted(by: { $0.key < $1.key }) where isUsable(address) {
       if allocations.count < Self.allocationLimit, holders[address] == nil {
         (allocations[key], holders[address]) = (address, key)
       }
     }
   }
+
+  /// Creates the allocator of a member, with those allocations of `old` that lie in its blocks; `nil` if it has no block.
+  init?(of cluster: String, in slice: SliceView, keeping old: AddressAllocator?) {
+    let blocks = (slice.member(cluster)?.blocks ?? []).map {
+      PodChunks.allotted(of: $0, overlay: slice.network?.overlay)
+    }
+    guard let first = blocks.first else { return nil }
+    let further = Array(blocks.dropFirst())
+    guard let old, old.block == first else {
+      self.init(block: first, furtherBlocks: further, persisted: old?.allocations ?? [:])
+      return
+    }
+    self = old
+    guard furtherBlocks != further else { return }
+    furtherBlocks = further
+    for (key, address) in old.allocations where !isUsable(address) { release(key) }
+    absent = old.absent.filter { isUsable($0.value.address) }
+  }
+
+  /// All blocks, `block` first.
+  public var blocks: [IPPrefix] { [block] + furtherBlocks }
 
   /// Addresses of gateway replica 0, 1, ...: `nil` beyond what the block sets aside.
   public static func gateway(_ replica: Int, in block: IPPrefix) -> IPAddress? {
@@ -99,19 +123,23 @@ public struct AddressAllocator: Hashable, Sendable {
     return size > first + 1 ? (first, size - first - 1) : (first, 0)
   }
 
-  /// How many more keys fit.
-  public var free: Int {
-    min(Int(clamping: range.count), Self.allocationLimit) - allocations.count
+  /// How many keys fit in all.
+  public var capacity: Int {
+    min(Int(clamping: range.count) * (1 + furtherBlocks.count), Self.allocationLimit)
   }
 
+  /// How many more keys fit.
+  public var free: Int { capacity - allocations.count }
+
   private func isUsable(_ address: IPAddress) -> Bool {
-    guard block.contains(address) else { return false }
+    let home = block.contains(address) ? block : furtherBlocks.first { $0.contains(address) }
+    guard let block = home else { return false }
     let offset = address.value - block.network.value
     return offset >= UInt128(range.first)
       && offset < UInt128(range.first) + UInt128(range.count)
   }
 
-  /// The key's address, allotted now where it has none; `nil` if the block is full.
+  /// The key's address, allotted now where it has none; `nil` if the blocks are full.
   public mutating func address(for key: Key) -> IPAddress? {
     if let address = allocations[key] { return address }
     guard free > 0 else { return nil }
@@ -124,19 +152,24 @@ public struct AddressAllocator: Hashable, Sendable {
     // Random probes find a free place soon while the block is not nearly full; then every place is
     // looked at once, from the last probe on, so that the last free address is found too.
     var offset = seed % count
-    for attempt in UInt64(0)..<32 {
-      offset = StableHash.mix(seed &+ attempt) % count
-      let last = block.address(at: UInt128(first + offset)).flatMap { released[$0] }
-      guard last == nil || last == key else { continue }
-      if let address = claim(first + offset, for: key) { return address }
+    for block in blocks {
+      for attempt in UInt64(0)..<32 {
+        offset = StableHash.mix(seed &+ attempt) % count
+        let last = block.address(at: UInt128(first + offset)).flatMap { released[$0] }
+        guard last == nil || last == key else { continue }
+        if let address = claim(first + offset, in: block, for: key) { return address }
+      }
     }
-    for step in 1...count {
-      if let address = claim(first + (offset + step) % count, for: key) { return address }
+    for block in blocks {
+      for step in 1...count {
+        let place = first + (offset + step) % count
+        if let address = claim(place, in: block, for: key) { return address }
+      }
     }
     return nil
   }
 
-  private mutating func claim(_ offset: UInt64, for key: Key) -> IPAddress? {
+  private mutating func claim(_ offset: UInt64, in block: IPPrefix, for key: Key) -> IPAddress? {
     guard let address = block.address(at: UInt128(offset)), holders[address] == nil else {
       return nil
     }

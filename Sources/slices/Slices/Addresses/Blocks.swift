@@ -11,6 +11,20 @@ extension IPPrefix {
   }
 }
 
+extension [IPPrefix] {
+  /// The right side of an nftables match for these ranges. There has to be one at least.
+  public var nftRanges: String {
+    let list = map(\.description).joined(separator: ", ")
+    return count == 1 ? list : "{ \(list) }"
+  }
+
+  /// Returns true if one of the ranges has the address.
+  public func hold(_ address: IPAddress) -> Bool { contains { $0.contains(address) } }
+
+  /// Returns true if one of the ranges has all of `range`.
+  public func hold(_ range: IPPrefix) -> Bool { contains { $0.contains(range) } }
+}
+
 /// How a slice's CIDR is cut into equal blocks, one for each cluster.
 public struct BlockLayout: Hashable, Sendable {
   public let cidr: IPPrefix

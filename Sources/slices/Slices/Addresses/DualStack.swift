@@ -17,6 +17,13 @@ extension IPPrefix {
   }
 }
 
+extension [IPPrefix] {
+  /// Returns the ranges, followed by their twins if there is a prefix for those.
+  public func withTwins(in prefix: IPPrefix?) -> [IPPrefix] {
+    self + (prefix.map { prefix in map(prefix.embedding) } ?? [])
+  }
+}
+
 extension SliceNetwork {
   /// The slice's range in each of its families.
   public var ranges: [IPPrefix] { ranges(of: cidr) }
@@ -25,6 +32,9 @@ extension SliceNetwork {
   public func ranges(of block: IPPrefix?) -> [IPPrefix] {
     [block, block.flatMap { ipv6Cidr?.embedding($0) }].compactMap { $0 }
   }
+
+  /// Returns parts of `cidr` and their twins.
+  public func ranges(of blocks: [IPPrefix]) -> [IPPrefix] { blocks.withTwins(in: ipv6Cidr) }
 
   /// Returns an allocated address or its twin; `nil` if the slice lacks the family.
   public func address(_ allocated: IPAddress, in family: IPAddress.Family) -> IPAddress? {

@@ -2,7 +2,7 @@ public import Base
 
 /// The address ranges in which the endpoints of a cluster may be. Other addresses would lead clients elsewhere.
 public struct EndpointRanges: Hashable, Sendable {
-  /// The cluster's block; with overlay `none` the ranges that it publishes.
+  /// The cluster's blocks; with overlay `none` the ranges that it publishes.
   public var own: [IPPrefix]
 
   /// No range may be larger: a cluster does not publish half of the Internet.

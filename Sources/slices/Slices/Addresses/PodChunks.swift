@@ -45,25 +45,36 @@ public struct PodChunks: Hashable, Sendable {
     return offset >= UInt128(quarter) && offset < UInt128(quarter + count)
   }
 
+  /// The number of addresses in a chunk.
+  public var size: Int { 1 << (family.bits - length) }
+
   /// Gives each node its chunk; a node that has one keeps it. Of two with one chunk the first by name does.
   ///
   /// - Parameters:
   ///   - nodes: ascending, each once.
-  ///   - known: as last written; values outside of this block's chunks are ignored.
+  ///   - known: as last written; values outside of the blocks' chunks are ignored.
+  ///   - further: the blocks that are used, in their order, when this one is full.
   /// - Returns: no entry for nodes that found none left.
-  public func allot(_ nodes: [String], known: [String: IPPrefix]) -> [String: IPPrefix] {
+  public func allot(_ nodes: [String], known: [String: IPPrefix], further: [IPPrefix] = [])
+    -> [String: IPPrefix]
+  {
+    let pools = [self] + further.compactMap(PodChunks.init)
     var out: [String: IPPrefix] = [:]
-    var taken: Set<IPPrefix> = []
+    var taken = [Set<IPPrefix>](repeating: [], count: pools.count)
     for node in nodes {
-      if let chunk = known[node], isChunk(chunk), taken.insert(chunk).inserted { out[node] = chunk }
+      guard let chunk = known[node], let index = pools.firstIndex(where: { $0.isChunk(chunk) })
+      else { continue }
+      if taken[index].insert(chunk).inserted { out[node] = chunk }
     }
-    for node in nodes where out[node] == nil {
-      let first = StableHash.of(node) % count
-      for step in 0..<count {
-        guard taken.count < Int(count), let chunk = chunk((first + step) % count) else { break }
-        if taken.insert(chunk).inserted {
-          out[node] = chunk
-          break
+    for (index, pool) in pools.enumerated() {
+      for node in nodes where out[node] == nil && taken[index].count < Int(pool.count) {
+        let first = StableHash.of(node) % pool.count
+        for step in 0..<pool.count {
+          guard let chunk = pool.chunk((first + step) % pool.count) else { break }
+          if taken[index].insert(chunk).inserted {
+            out[node] = chunk
+            break
+          }
         }
       }
     }

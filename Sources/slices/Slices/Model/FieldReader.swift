@@ -67,14 +67,31 @@ struct FieldReader {
   }
 
   mutating func integer(_ name: String, in range: ClosedRange<Int>) -> Int? {
-    guard let value = take(name) else { return nil }
+    take(name).flatMap { integer($0, at: path(of: name), in: range) }
+  }
+
+  /// A list of numbers, each once; `nil` if the field is absent.
+  mutating func integers(_ name: String, limit: Int, in range: ClosedRange<Int>) -> [Int]? {
+    var out: [Int] = []
+    for (value, path) in list(name, limit: limit) {
+      guard let number = integer(value, at: path, in: range) else { continue }
+      if out.contains(number) {
+        errors.add(path, "\(number) is listed twice")
+      } else {
+        out.append(number)
+      }
+    }
+    return isAbsent(name) ? nil : out
+  }
+
+  private func integer(_ value: Value, at path: String, in range: ClosedRange<Int>) -> Int? {
     let allowed = "\(range.lowerBound) to \(range.upperBound)"
     guard let number = value.wholeNumber else {
-      report(name, Self.notNumber(value), allowed: allowed)
+      errors.add(path, Self.notNumber(value), allowed: allowed)
       return nil
     }
     guard range.contains(Int(number)) else {
-      report(name, "\(number) is out of range", allowed: allowed)
+      errors.add(path, "\(number) is out of range", allowed: allowed)
       return nil
     }
     return Int(number)

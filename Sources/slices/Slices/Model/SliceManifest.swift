@@ -113,12 +113,18 @@ public struct SliceManifest: Hashable, Sendable {
         allowed: "at most maxClusters, \(network.maxClusters)")
     }
     var holders: [Int: String] = [:]
-    for (index, member) in members.enumerated() {
-      guard let block = member.block else { continue }
-      let path = "members[\(index)].block"
+    let first = members.enumerated().compactMap { index, member in
+      member.block.map { (path: "members[\(index)].block", block: $0, cluster: member.cluster) }
+    }
+    let further = members.enumerated().flatMap { index, member in
+      (member.furtherBlocks ?? []).map {
+        (path: "members[\(index)].furtherBlocks", block: $0, cluster: member.cluster)
+      }
+    }
+    for (path, block, cluster) in first + further {
       if let layout = network.layout, block >= layout.blockCount {
         spec.report(path, "block \(block) does not exist", allowed: "0 to \(layout.blockCount - 1)")
-      } else if let other = holders.updateValue(member.cluster, forKey: block) {
+      } else if let other = holders.updateValue(cluster, forKey: block) {
         spec.report(path, "block \(block) already belongs to \"\(other)\"")
       }
     }

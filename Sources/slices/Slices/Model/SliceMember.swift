@@ -37,11 +37,15 @@ public struct SliceMember: Hashable, Sendable {
   public var gateway: MemberGateway
   /// Index of the block. In a manifest `nil` leaves the choice to the plan.
   public var block: Int?
+  /// Indices of the blocks that the member uses when `block` runs out. In a manifest `nil` keeps those that it has.
+  public var furtherBlocks: [Int]?
   /// Order of joining, from 1: of two exports of one service that began at the same time, that of the lower rank wins
   /// conflicts. In a manifest `nil` leaves it to the plan; members from release 0.1.0 have none and come first.
   public var rank: Int?
 
   public static let namespaceLimit = 256
+  /// With the first block and their IPv6 twins they make the 16 ranges that a tunnel takes.
+  public static let furtherBlockLimit = 7
   static let greatestRank = 1 << 30
   /// Stands for each namespace that no slice of the cluster names and that is not the cluster's own.
   public static let everyNamespace = "*"
@@ -78,6 +82,9 @@ extension SliceMember: SliceSection {
       reader.report("namespaces", "\"\(namespace)\" belongs to the cluster itself")
     }
     block = reader.integer("block", in: 0...BlockLayout.clusterRange.upperBound - 1)
+    furtherBlocks = reader.integers(
+      "furtherBlocks", limit: Self.furtherBlockLimit,
+      in: 0...BlockLayout.clusterRange.upperBound - 1)
     rank = reader.integer("rank", in: 1...Self.greatestRank)
     gateway = MemberGateway()
     gateway.nodeLabels = reader.textMap("gatewayNodes", limit: 16)
@@ -97,6 +104,9 @@ extension SliceMember: SliceSection {
   func write(_ writer: inout FieldWriter) {
     writer.put("namespaces", namespaces)
     if let block { writer.put("block", .integer(Int64(block))) }
+    if let furtherBlocks {
+      writer.put("furtherBlocks", .list(furtherBlocks.map { .integer(Int64($0)) }))
+    }
     if let rank { writer.put("rank", .integer(Int64(rank))) }
     writer.put("gatewayNodes", gateway.nodeLabels)
     writer.put("gateway", gateway, default: MemberGateway()) {

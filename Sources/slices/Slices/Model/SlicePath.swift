@@ -4,6 +4,7 @@ public enum SlicePath: Hashable, Sendable {
   case clusterInfo(String)
   case clusterNamespaces(String)
   case clusterClaims(String)
+  case clusterNodes(String)
   case slice(String)
   case section(String, Section)
   case member(slice: String, cluster: String)
@@ -29,6 +30,7 @@ public enum SlicePath: Hashable, Sendable {
     case ("cluster", 3) where parts[2] == "info": self = .clusterInfo(parts[1])
     case ("cluster", 3) where parts[2] == "namespaces": self = .clusterNamespaces(parts[1])
     case ("cluster", 3) where parts[2] == "claims": self = .clusterClaims(parts[1])
+    case ("cluster", 3) where parts[2] == "nodes": self = .clusterNodes(parts[1])
     case ("slice", 2): self = .slice(parts[1])
     case ("slice", 3):
       guard let section = Section(rawValue: parts[2]) else { return nil }
@@ -67,6 +69,7 @@ public enum SlicePath: Hashable, Sendable {
     case .clusterInfo(let cluster): "cluster/\(cluster)/info"
     case .clusterNamespaces(let cluster): "cluster/\(cluster)/namespaces"
     case .clusterClaims(let cluster): "cluster/\(cluster)/claims"
+    case .clusterNodes(let cluster): "cluster/\(cluster)/nodes"
     case .slice(let slice): "slice/\(slice)"
     case .section(let slice, let section): "slice/\(slice)/\(section.rawValue)"
     case .accessRule(let slice, let name): "slice/\(slice)/access/\(name)"
@@ -95,7 +98,7 @@ public enum SlicePath: Hashable, Sendable {
   /// The slice that it belongs to, `nil` for registers of clusters.
   public var slice: String? {
     switch self {
-    case .cluster, .clusterInfo, .clusterNamespaces, .clusterClaims: nil
+    case .cluster, .clusterInfo, .clusterNamespaces, .clusterClaims, .clusterNodes: nil
     case .slice(let slice), .section(let slice, _), .member(let slice, _),
       .accessRule(let slice, _), .spread(let slice, _), .replicas(let slice, _, _),
       .gateway(let slice, _, _), .export(let slice, _, _), .exportShard(let slice, _, _, _):

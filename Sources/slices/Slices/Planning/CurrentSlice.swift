@@ -39,6 +39,8 @@ struct CurrentSlice {
     members.values.compactMap(\.section).sorted { $0.cluster < $1.cluster }
   }
 
+  func furtherBlocks(of cluster: String) -> [Int] { members[cluster]?.section?.furtherBlocks ?? [] }
+
   /// Returns the tunnels that a gateway of each member would have with a manifest. More replicas count at once.
   func tunnels(with manifest: SliceManifest) -> [String: Int] {
     var published = gateways

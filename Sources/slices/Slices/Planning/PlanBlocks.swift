@@ -1,4 +1,4 @@
-/// Gives every member of a manifest its block and its rank.
+/// Gives every member of a manifest its blocks and its rank.
 struct PlanBlocks {
   let manifest: SliceManifest
   let current: CurrentSlice
@@ -11,7 +11,7 @@ struct PlanBlocks {
     guard let layout = manifest.network.layout else {
       return members.map {
         var member = $0
-        member.block = nil
+        (member.block, member.furtherBlocks) = (nil, nil)
         return member
       }
     }
@@ -42,7 +42,39 @@ struct PlanBlocks {
         firm[block] = member.cluster
       }
     }
+    for index in out.indices {
+      let further = furtherBlocks(of: out[index], at: index, firm, notes: &notes)
+      out[index].furtherBlocks = further.isEmpty ? nil : further
+    }
     return out
+  }
+
+  /// Returns the given blocks, or else those that the member has.
+  private func furtherBlocks(
+    of member: SliceMember, at index: Int, _ firm: [Int: String], notes: inout [String]
+  ) -> [Int] {
+    let held = current.furtherBlocks(of: member.cluster)
+    for block in member.furtherBlocks ?? [] {
+      guard let holder = firm[block], holder != member.cluster || block == member.block else {
+        continue
+      }
+      errors.add(
+        "spec.members[\(index)].furtherBlocks", "block \(block) already belongs to \"\(holder)\"")
+    }
+    let out = (member.furtherBlocks ?? held).filter { $0 != member.block }
+    for block in held where !out.contains(block) && block != member.block {
+      notes.append(
+        "\(member.cluster) gives up block \(block): the connections of its nodes and Pods there end"
+      )
+    }
+    return out
+  }
+
+  /// Returns the block that a member would get next; `nil` if none is left.
+  func freeBlock(for cluster: String) -> Int? {
+    let (firm, lingering) = (firmHolders(), lingeringBlocks())
+    let order = manifest.network.layout?.preference(of: cluster).filter { firm[$0] == nil } ?? []
+    return order.first { !lingering.contains($0) } ?? order.first
   }
 
   /// A new member comes after those that there are, in the order of the manifest.
@@ -71,7 +103,18 @@ struct PlanBlocks {
       }
     }
     for member in manifest.members {
+      let held = current.furtherBlocks(of: member.cluster)
+      for block in held where out[block] == nil && (member.furtherBlocks ?? held).contains(block) {
+        out[block] = member.cluster
+      }
+    }
+    for member in manifest.members {
       if let given = member.block, out[given] == nil { out[given] = member.cluster }
+    }
+    for member in manifest.members {
+      for given in member.furtherBlocks ?? [] where out[given] == nil {
+        out[given] = member.cluster
+      }
     }
     return out
   }
@@ -80,5 +123,14 @@ struct PlanBlocks {
   /// flow there, so they are taken last.
   private func lingeringBlocks() -> Set<Int> {
     current.blocksInUse.union(current.validMembers.compactMap(\.block))
+      .union(current.validMembers.flatMap { $0.furtherBlocks ?? [] })
+  }
+}
+
+extension SliceManifest {
+  /// Returns the index of a block that a member could get as a further one; `nil` if none is left.
+  public func freeBlock(for cluster: String, in source: some RegisterSource) -> Int? {
+    PlanBlocks(manifest: self, current: CurrentSlice(name, in: source), errors: FieldErrors())
+      .freeBlock(for: cluster)
   }
 }

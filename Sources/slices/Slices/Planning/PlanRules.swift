@@ -15,6 +15,7 @@ struct PlanRules<Source: RegisterSource> {
     if !mayRenumber { checkImmutables() }
     checkProfile()
     checkLoad()
+    checkFurtherBlocks()
     for (index, member) in manifest.members.enumerated() {
       let path = "spec.members[\(index)]"
       checkAdmitted(member, path)
@@ -71,6 +72,25 @@ struct PlanRules<Source: RegisterSource> {
         let excess = claims.load.excess(of: member.cluster, tunnels: count, in: manifest.name)
       else { continue }
       return errors.add("spec.members[\(index)]", excess)
+    }
+  }
+
+  /// A member that does not know further blocks drops their packets. One that is there already holds up no other change.
+  private func checkFurtherBlocks() {
+    let held = manifest.members.map { current.furtherBlocks(of: $0.cluster) }
+    let wanted = zip(manifest.members, held).map { $0.furtherBlocks ?? $1 }
+    guard wanted.contains(where: { !$0.isEmpty }) else { return }
+    let grown = wanted.indices.first { !Set(wanted[$0]).isSubset(of: held[$0]) }
+    for (index, member) in manifest.members.enumerated()
+    where grown != nil || current.members[member.cluster] == nil {
+      let record = source.value(SlicePath.clusterInfo(member.cluster).text)
+      guard
+        let warning = ClusterAbilities(record: record)?
+          .warning(without: .furtherBlocks, "cannot reach further blocks")
+      else { continue }
+      errors.add(
+        grown.map { "spec.members[\($0)].furtherBlocks" } ?? "spec.members[\(index)]",
+        "\(member.cluster) \(warning); upgrade it first")
     }
   }
 

@@ -72,6 +72,9 @@ public struct SlicePlan: Hashable, Sendable {
     builder.notes += Set(named).subtracting(members.map(\.cluster)).sorted().map {
       "traffic or access names \($0), which is not a member"
     }
+    var placed = manifest
+    placed.members = members
+    builder.notes += placed.roomWarnings(in: source)
     builder.notes += RuleNames(manifest, in: source).warnings
     for member in members {
       builder.put(

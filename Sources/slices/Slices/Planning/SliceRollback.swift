@@ -52,6 +52,9 @@ public struct SliceRollback: Sendable {
     var values = Dictionary(writes.map { ($0.path, $0.value) }, uniquingKeysWith: { $1 })
     let paths = wanted.members.map { SlicePath.member(slice: name, cluster: $0.cluster).text }
     let returning = paths.indices.filter { values.keys.contains(paths[$0]) }
+    for index in returning where wanted.members[index].furtherBlocks == nil {
+      wanted.members[index].furtherBlocks = []
+    }
     // A member that joined at the same time as the last change keeps its block.
     let taken = Set(
       paths.indices.filter { !values.keys.contains(paths[$0]) }

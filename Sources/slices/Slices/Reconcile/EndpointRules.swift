@@ -35,9 +35,9 @@ public struct EndpointRules: Sendable {
 
   /// Builds the nftables rules, sets and maps for the endpoints of a slice.
   ///
-  /// - Parameter block: the block that contains the endpoints' addresses.
-  public init(slice: String, block: IPPrefix, _ endpoints: [Endpoint]) {
-    let isV4 = block.network.family == .v4
+  /// - Parameter blocks: the blocks of one family that contain the endpoints' addresses.
+  public init(slice: String, blocks: [IPPrefix], _ endpoints: [Endpoint]) {
+    let (isV4, block) = (blocks.first?.network.family == .v4, blocks.nftRanges)
     let (ip, type) = isV4 ? ("ip", "ipv4_addr") : ("ip6", "ipv6_addr")
     add(
       "map dst-\(slice)", ["type \(type) : \(type)"],
@@ -73,6 +73,17 @@ public struct EndpointRules: Sendable {
       : "icmpv6 type { destination-unreachable, packet-too-big, time-exceeded, parameter-problem } "
         + "@th,112,8 17"
     tracking = ["meta l4proto udp \(setZone)", "\(errors) \(setZone)"]
+  }
+
+  /// Returns a number below 32 that is equal for endpoints that need the same maps and rules.
+  static func kind(of endpoint: ExportedEndpoint) -> Int {
+    var out = (endpoint.address.family == .v4 ? 1 : 0) | (endpoint.ports.isEmpty ? 2 : 0)
+    for port in endpoint.ports {
+      if port.transport == .udp { out |= 2 }
+      guard port.port != port.targetPort else { continue }
+      out |= port.transport == .tcp ? 4 : port.transport == .udp ? 8 : 16
+    }
+    return out
   }
 
   private mutating func add(_ head: String, _ lines: [String], _ elements: [String]) {

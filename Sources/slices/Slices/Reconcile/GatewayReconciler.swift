@@ -10,8 +10,9 @@ public struct GatewayDevice: Hashable, Sendable {
   public var address: IPAddress
   /// The slice's address range: assigned with its length, the address brings the route to all members along.
   public var cidr: IPPrefix
-  /// This cluster's block: the only inner destinations taken from tunnels.
+  /// This cluster's blocks: the only inner destinations taken from tunnels.
   public var block: IPPrefix
+  public var furtherBlocks: [IPPrefix] = []
   public var qos: SliceQoS
   /// See `SliceNetwork.ipv6Cidr`.
   public var ipv6Cidr: IPPrefix?
@@ -60,6 +61,7 @@ public struct GatewayTunnel: Hashable, Sendable {
   public var certificateAuthority: [UInt8]
   /// The addresses routed to it, and the only inner sources taken from it.
   public var block: IPPrefix
+  public var furtherBlocks: [IPPrefix] = []
 
   public init(
     slice: String, cluster: String, replica: String, endpoints: [IPEndpoint],
@@ -129,10 +131,11 @@ public enum GatewayReconciler {
         slice.network?.overlay != SliceOverlay.none, let block = slice.member(cluster)?.block,
         let address = AddressAllocator.gateway(0, in: block)
       else { continue }
-      state.devices.append(
-        GatewayDevice(
-          slice: slice.name, device: GatewayDevice.deviceName(of: slice.name), address: address,
-          cidr: cidr, block: block, qos: slice.qos, ipv6Cidr: slice.network?.ipv6Cidr))
+      var device = GatewayDevice(
+        slice: slice.name, device: GatewayDevice.deviceName(of: slice.name), address: address,
+        cidr: cidr, block: block, qos: slice.qos, ipv6Cidr: slice.network?.ipv6Cidr)
+      device.furtherBlocks = slice.member(cluster)?.furtherBlocks ?? []
+      state.devices.append(device)
       let relayed = slice.relayedNeighbours(of: cluster)
       let neighbours = (slice.neighbours(of: cluster) + relayed).sorted { $0.cluster < $1.cluster }
       for neighbour in neighbours {
@@ -176,11 +179,13 @@ public enum GatewayReconciler {
     }
     return .success(
       gateways.map {
-        GatewayTunnel(
+        var tunnel = GatewayTunnel(
           slice: slice, cluster: member.cluster, replica: $0.replica, endpoints: $0.endpoints,
           streams: $0.streams, names: $0.names, key: $0.key,
           certificateAuthority: info.certificateAuthority,
           block: block)
+        tunnel.furtherBlocks = member.furtherBlocks
+        return tunnel
       })
   }
 

@@ -32,7 +32,7 @@ struct HostAnswerRules {
       collections.append(.init(head: "set \(asked)", lines: lines, elements: []))
       questions.append(
         "\(ip) daddr \(target) meta l4proto udp ct direction original ct original \(ip) daddr "
-          + "\(slice.block) update @\(asked) { \(ip) saddr . udp sport . udp dport }")
+          + "\(slice.blocks.nftRanges) update @\(asked) { \(ip) saddr . udp sport . udp dport }")
       answers.append("\(ip) daddr . udp dport . udp sport @\(asked) \(ip) saddr set \(target)")
     }
     // Those sets are empty after each change of the rules, and may be full. Listed ports need no memory.

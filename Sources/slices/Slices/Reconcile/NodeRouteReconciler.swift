@@ -8,6 +8,7 @@ public struct NodeSlice: Hashable, Sendable {
   public var gatewayAddress: IPAddress
   public var cidr: IPPrefix
   public var block: IPPrefix
+  public var furtherBlocks: [IPPrefix] = []
   /// The address that sources of this node's workloads are translated to.
   public var nodeAddress: IPAddress
   /// Real addresses that may enter the slice, ascending.
@@ -22,6 +23,9 @@ public struct NodeSlice: Hashable, Sendable {
   public private(set) var members: [MemberSource] = []
   /// The real addresses of endpoints that are the host's own.
   public private(set) var ownTargets: Set<IPAddress> = []
+
+  /// All of the cluster's blocks.
+  public var blocks: [IPPrefix] { [block] + furtherBlocks }
 
   /// The rules for `members`, once for each family.
   public var memberRules: [MemberRules] {
@@ -56,6 +60,7 @@ public struct NodeSlice: Hashable, Sendable {
     var twin = self
     twin.slice += "_6"
     (twin.cidr, twin.block) = (prefix.embedding(cidr), prefix.embedding(block))
+    twin.furtherBlocks = furtherBlocks.map(prefix.embedding)
     twin.nodeAddress = prefix.embedding(nodeAddress)
     twin.gatewayAddress = prefix.embedding(gatewayAddress)
     return [self, twin].map { whole in
@@ -112,7 +117,7 @@ public enum NodeRouteReconciler {
           device.ipv6Cidr != nil || $0.family == device.cidr.network.family
         }.sorted(),
         endpoints: (endpoints[device.slice] ?? []).sorted { $0.address < $1.address })
-      out.ipv6Cidr = device.ipv6Cidr
+      (out.ipv6Cidr, out.furtherBlocks) = (device.ipv6Cidr, device.furtherBlocks)
       guard slice.access.mode != .off else { return out }
       // The host's own processes belong to no namespace.
       var callers = local.callers.filter { sources.contains($0.key) }

@@ -10,13 +10,45 @@ public enum NodeRules {
 
   /// Returns the script that replaces all rules with those of these slices.
   public static func script(_ slices: [NodeSlice]) -> String {
-    let whole = slices.sorted { $0.slice < $1.slice }
+    ownScript(slices) + access(slices).text
+  }
+
+  /// Returns the script that replaces all rules but the access filters.
+  public static func ownScript(_ slices: [NodeSlice]) -> String {
+    deletion + written(slices, into: Script()).text
+  }
+
+  /// Returns the lines that turn the rules of `old` into those of `new`, but for the access filters; `nil` if more than the
+  /// elements of sets and maps differ. Only the endpoints that differ are written out to find them.
+  public static func edits(from old: [NodeSlice], to new: [NodeSlice]) -> String? {
+    guard old.map(\.slice) == new.map(\.slice) else { return nil }
+    let pairs = zip(old, new).map { $0.differingParts(from: $1) }
+    let before = written(pairs.map(\.own), into: Script(keepsElementsApart: true))
+    let after = written(pairs.map(\.other), into: Script(keepsElementsApart: true))
+    guard before.text == after.text else { return nil }
+    var out = ""
+    for (name, elements) in after.elements.sorted(by: { $0.key < $1.key }) {
+      let former = before.elements[name] ?? []
+      let gone = former.subtracting(elements).map { $0.split(separator: " ").prefix { $0 != ":" } }
+      let lists = [
+        ("delete", gone.map { $0.joined(separator: " ") }),
+        ("add", Array(elements.subtracting(former))),
+      ]
+      for (verb, list) in lists where !list.isEmpty {
+        out += "\(verb) element \(table) \(name) { \(list.sorted().joined(separator: ", ")) }\n"
+      }
+    }
+    return out
+  }
+
+  private static func written(_ all: [NodeSlice], into script: Script) -> Script {
+    let whole = all.sorted { $0.slice < $1.slice }
     let slices = whole.flatMap(\.families)
-    var out = Script()
+    var out = script
     out.block("table \(table)") { out in
       let endpoints = slices.map { slice in
         EndpointRules(
-          slice: slice.slice, block: slice.block,
+          slice: slice.slice, blocks: slice.blocks,
           slice.endpoints.map { ($0.address, $0.target, $0.ports) })
       }
       for (slice, rules) in zip(slices, endpoints) { sets(slice, rules, &out) }
@@ -51,18 +83,18 @@ public enum NodeRules {
       chain("forward", "filter", "forward", "filter", &out) { slices.flatMap { filter($0) } }
       chain("input", "filter", "input", "filter", &out) { slices.flatMap { input($0) } }
     }
-    return deletion + out.text + accessScript(whole)
+    return out
   }
 
-  /// Returns the script that replaces only the access filters.
-  public static func accessScript(_ slices: [NodeSlice]) -> String {
+  /// Returns the access filters.
+  public static func access(_ slices: [NodeSlice]) -> AccessScript {
     var access = AccessScript(.host)
     for slice in slices.sorted(by: { $0.slice < $1.slice }) {
       for part in slice.families {
-        access.add(slice.access, slice: slice.slice, device: slice.device, block: part.block)
+        access.add(slice.access, slice: slice.slice, device: slice.device, blocks: part.blocks)
       }
     }
-    return access.text
+    return access
   }
 
   /// Deletes all rules. The table is declared first, so that this works without one as well.
@@ -87,7 +119,7 @@ public enum NodeRules {
 
   /// Matches a call to an endpoint of the own cluster.
   private static func local(_ slice: NodeSlice) -> String {
-    "ct status dnat ct original \(family(slice)) daddr \(slice.block)"
+    "ct status dnat ct original \(family(slice)) daddr \(slice.blocks.nftRanges)"
   }
 
   /// Sources become the node's slice address on their way out, and on their way to an endpoint of
@@ -159,7 +191,12 @@ public enum NodeRules {
 
   private struct Script {
     var text = ""
+    /// The elements that `text` lacks, keyed by set or map.
+    var elements: [String: Set<String>] = [:]
+    private let keepsElementsApart: Bool
     private var depth = 0
+
+    init(keepsElementsApart: Bool = false) { self.keepsElementsApart = keepsElementsApart }
 
     mutating func line(_ text: String) {
       self.text += String(repeating: "  ", count: depth) + text + "\n"
@@ -176,7 +213,9 @@ public enum NodeRules {
     mutating func set(_ name: String, _ lines: [String], _ elements: [String]) {
       block(name) { out in
         for line in lines { out.line(line) }
-        if !elements.isEmpty {
+        if out.keepsElementsApart {
+          out.elements[String(name.drop { $0 != " " }.dropFirst())] = Set(elements)
+        } else if !elements.isEmpty {
           out.line("elements = { \(elements.joined(separator: ", ")) }")
         }
       }

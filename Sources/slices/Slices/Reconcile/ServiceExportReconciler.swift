@@ -11,6 +11,8 @@ public enum ServiceExportReconciler {
     public var endpoints: [ExportedEndpoint] = []
     /// Services that ask to be exported and are not, and why. In the order of the file.
     public var refusals: [Refusal] = []
+    /// The number of endpoints that found no address, keyed by service.
+    public var unplaced: [ServiceName: Int] = [:]
 
     public init() {}
   }
@@ -120,10 +122,9 @@ public enum ServiceExportReconciler {
     _ local: LocalServices, _ services: Changes<ServiceName>
   ) {
     for slice in slices {
-      guard let whole = slice.member(cluster)?.block else { continue }
-      let block = PodChunks.allotted(of: whole, overlay: slice.network?.overlay)
-      var allocator = allocators[slice.name] ?? AddressAllocator(block: block)
-      if allocator.block != block { allocator = AddressAllocator(block: block) }
+      guard
+        var allocator = AddressAllocator(of: cluster, in: slice, keeping: allocators[slice.name])
+      else { continue }
       var keys: Set<AddressAllocator.Key> = []
       for service in local.services where service.export?.slice == slice.name {
         for endpoint in service.endpoints {
@@ -198,7 +199,10 @@ public enum ServiceExportReconciler {
           target: endpoint.address, ports: ports, node: endpoint.node,
           hostname: endpoint.hostname))
     }
-    if unplaced > 0 { plan.refuse(service, "\(unplaced) endpoints found no address in the block") }
+    if unplaced > 0 {
+      plan.unplaced[service.service] = unplaced
+      plan.refuse(service, "\(unplaced) endpoints found no address in the block")
+    }
     return export
   }
 }

@@ -97,8 +97,8 @@ public struct ClustersetView: Sendable {
     var clustersTouched = false
     for text in paths {
       switch SlicePath(text) {
-      // The controller reads reports of replicas itself: no name or route depends on them.
-      case nil, .replicas: continue
+      // No name or route depends on the numbers of replicas and nodes.
+      case nil, .replicas, .clusterNodes: continue
       case .cluster, .clusterInfo, .clusterNamespaces: clustersTouched = true
       case .clusterClaims(let cluster):
         clustersTouched = clustersTouched || cluster == importer?.cluster

@@ -90,6 +90,17 @@ struct SliceResolver {
         let given = member.block.map { "block \($0) does not exist" } ?? "it has no block"
         held.append(ViewProblem(path: path, reason: .addressConflict, message: given))
       }
+      for index in member.furtherBlocks ?? [] where index != member.block {
+        if let block = layout.block(index), holders[index] == member.cluster {
+          view.furtherBlocks.append(block)
+        } else {
+          let fault = layout.block(index).flatMap { _ in holders[index] }.map { "belongs to \($0)" }
+          problems.append(
+            ViewProblem(
+              path: path, reason: .addressConflict,
+              message: "the further block \(index) \(fault ?? "does not exist"), and is not used"))
+        }
+      }
     }
     if let message = overlap(of: draft, in: member.cluster) {
       held.append(ViewProblem(path: path, reason: .addressConflict, message: message))
@@ -122,14 +133,15 @@ struct SliceResolver {
       let published = clusters[members[index].cluster]?.info?.ranges.all ?? []
       members[index].endpointRanges = EndpointRanges(
         draft.network?.section.overlay == SliceOverlay.none
-          ? published : draft.network?.section.ranges(of: members[index].block) ?? [])
+          ? published : draft.network?.section.ranges(of: members[index].blocks) ?? [])
     }
   }
 
   // MARK: Blocks
 
   /// Who keeps each block that members name: the earliest use that a gateway published, else the
-  /// earliest write.
+  /// earliest write. A further block belongs to the first member by rank that names it, unless a gateway has published it as
+  /// its own. A release that knows no further blocks may give one to a new member, whose peer then publishes no gateway.
   private func blockHolders(_ draft: SliceDraft) -> [Int: String] {
     var out: [Int: String] = [:]
     for cluster in draft.members.keys.sorted() {
@@ -138,6 +150,16 @@ struct SliceResolver {
         if isBefore(cluster, draft, holder, draft, block: index) { out[index] = cluster }
       } else {
         out[index] = cluster
+      }
+    }
+    let grown = draft.members.values.map(\.section).filter { $0.furtherBlocks != nil }
+    for member in grown.sorted(by: { ($0.rank ?? 0, $0.cluster) > ($1.rank ?? 0, $1.cluster) }) {
+      for index in member.furtherBlocks ?? [] {
+        let isUsed = out[index].map { holder in
+          draft.members[holder]?.section.block == index
+            && draft.gateways(of: holder).contains { $0.block == index }
+        }
+        if isUsed != true { out[index] = member.cluster }
       }
     }
     return out

@@ -92,6 +92,8 @@ public struct MemberView: Hashable, Sendable {
   public var blockIndex: Int?
   /// The member's block; `nil` with overlay `none` or if the block index does not exist.
   public var block: IPPrefix?
+  /// The further blocks that are in force.
+  public var furtherBlocks: [IPPrefix] = []
   /// The address ranges in which the member's endpoints may be.
   public var endpointRanges = EndpointRanges()
   /// The member's position in the order of joining, from 0.
@@ -122,6 +124,9 @@ public struct MemberView: Hashable, Sendable {
     return namespaces == [SliceMember.everyNamespace] && !namespacesElsewhere.contains(namespace)
       && !NameRules.isSystemNamespace(namespace)
   }
+
+  /// All its blocks, `block` first.
+  public var blocks: [IPPrefix] { block.map { [$0] + furtherBlocks } ?? [] }
 
   /// The first gateway that has published where it is.
   public var gateway: GatewayRecord? { gateways.first }
