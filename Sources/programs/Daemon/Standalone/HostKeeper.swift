@@ -20,6 +20,8 @@ actor HostKeeper {
   /// The script in force, and the table's fingerprint then; `nil` if unknown.
   private var loaded: (script: String, fingerprint: Int?)?
   private var former = FormerGuests()
+  /// The switches for each guest, until the host's network changes.
+  private var guestSwitches: [IPAddress: Set<Forwarding.Switch>] = [:]
   private var watch: NetworkWatch?
   private var isStale = true
   private var failure: String?
@@ -43,14 +45,14 @@ actor HostKeeper {
     guard !isStopped else { return nil }
     former.follow(needs.guests)
     if needs != self.needs { (self.needs, isStale) = (needs, true) }
-    if watch?.drain() == true { isStale = true }
+    followWatch()
     await refresh()
     return failure
   }
 
   /// Follows what other programs do to links, routes and settings. Called several times a second.
   func look() async {
-    if watch?.drain() == true { isStale = true }
+    followWatch()
     guard isStale, failure == nil, SystemClock.instant - tendedAt >= Self.pause else { return }
     await refresh()
   }
@@ -85,6 +87,10 @@ actor HostKeeper {
     return try await tend().filter { $0.value == "0" }.map(\.setting)
   }
 
+  private func followWatch() {
+    if watch?.drain() == true { (isStale, guestSwitches) = (true, [:]) }
+  }
+
   // MARK: One step at a time
 
   private func inTurn(_ step: @escaping @Sendable (isolated HostKeeper) async -> Void) async {
@@ -110,7 +116,10 @@ actor HostKeeper {
     }
     defer { tendedAt = SystemClock.instant }
     do {
-      if watch == nil { watch = try NetworkWatch() }
+      if watch == nil {
+        watch = try NetworkWatch()
+        guestSwitches = [:]
+      }
       try await tend()
       failure = nil
       if record.isEmpty { watch = nil }
@@ -158,7 +167,7 @@ actor HostKeeper {
     let writes = next.follow(needed, settings)
     let stranded = try former.addresses.filter {
       guard !forwarding.isRouter($0.family, settings) else { return false }
-      return try !HostKernel.switches(for: [$0]).isSubset(of: needed)
+      return try HostKernel.switches(for: [$0])[$0]?.isSubset(of: needed) == false
     }
     let attached = HostNetworks.attached()
     var wanted = HostRecord()
@@ -195,7 +204,11 @@ actor HostKeeper {
   ) throws(SystemError) -> Set<Forwarding.Switch> {
     guard let needs else { return forwarding.ours }
     let routers = [IPAddress.Family.v4, .v6].filter { forwarding.isRouter($0, settings) }
-    return try HostKernel.switches(for: needs.guests.filter { !routers.contains($0.family) })
+    let known = exchange(&guestSwitches, with: [:])
+    let guests = needs.guests.filter { !routers.contains($0.family) }
+    let found = try HostKernel.switches(for: guests.filter { known[$0] == nil })
+    for guest in guests { guestSwitches[guest] = known[guest] ?? found[guest] ?? [] }
+    return Set(guestSwitches.values.joined())
       .filter { item in
         let name = item.link.flatMap { names[$0] } ?? ""
         return GuardTable.canName(name) && !name.hasPrefix(GatewayDevice.namePrefix)

@@ -55,13 +55,15 @@ enum HostKernel {
   }
 
   /// Returns the switches of the devices that lead to these guests. A guest without a route needs none.
-  static func switches(for guests: [IPAddress]) throws(SystemError) -> Set<Forwarding.Switch> {
+  static func switches(for guests: [IPAddress]) throws(SystemError) -> [IPAddress: Set<
+    Forwarding.Switch
+  >] {
     let socket = try NetlinkSocket()
-    var out: Set<Forwarding.Switch> = []
+    var out: [IPAddress: Set<Forwarding.Switch>] = [:]
     for guest in guests {
       let replies = try? socket.request(RouteRequests.lookup(guest), "route")
       for case .route(let route) in replies ?? [] where !route.isLocal {
-        out.insert(Forwarding.Switch(guest.family, link: route.index))
+        out[guest, default: []].insert(Forwarding.Switch(guest.family, link: route.index))
       }
     }
     return out
