@@ -55,6 +55,9 @@ public struct KernelPlan: Hashable, Sendable {
   }
 
   public static let vxlanPort = 7901
+  /// The source ports of VXLAN packets. Linux hashes each inner flow to one of them (`udp_flow_src_port`), and a node tracks
+  /// each as a connection of its own. A few are enough to spread flows over processors.
+  private static let sourcePorts = 49_152..<49_168
 
   /// Returns the commands that turn the observed items into the desired items.
   ///
@@ -113,7 +116,8 @@ public struct KernelPlan: Hashable, Sendable {
         Command(
           program: .ip, isInside: false,
           arguments: "link add \(name)\(target) mtu \(mtu) address \(Self.hardware(of: local)) "
-            + "type vxlan id \(network) local \(local) dstport \(vxlanPort) nolearning"),
+            + "type vxlan id \(network) local \(local) dstport \(vxlanPort) "
+            + "srcport \(sourcePorts.lowerBound) \(sourcePorts.upperBound) nolearning"),
         command(.ip, namespace, "link set \(name) up"),
       ]
     case .address(let address, let device):
