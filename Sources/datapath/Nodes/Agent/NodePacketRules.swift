@@ -47,8 +47,11 @@ public enum NodePacketRules {
         postrouting += members.translation("ct original \(family(slice)) daddr \(slice.cidr)")
         postrouting += source(slice)
         forward += waiting(slice, attachments)
-        forward +=
-          (slice.overlay == .service ? service(slice) : pod(slice)).map { match + $0 }
+        if slice.overlay == .service {
+          sets.append(chain("arriving-\(slice.key)", arriving(slice)))
+          forward.append("\(match)iifname \"\(slice.device)\" goto arriving-\(slice.key)")
+        }
+        forward += (slice.overlay == .service ? leaving(slice) : pod(slice)).map { match + $0 }
       }
     }
     // Every packet pays for each hook that has a chain, and an empty one of type `nat` is no exception.
@@ -59,7 +62,7 @@ public enum NodePacketRules {
     ]
     let chains =
       optional.filter { !$2.isEmpty }.map { chain($0, "\($1); policy accept", $2) } + [
-        "  chain clamp {\n" + clamp.map { "    \($0)\n" }.joined() + "  }\n",
+        chain("clamp", clamp),
         chain(
           "forward", "filter hook forward priority filter; policy drop",
           ["tcp flags & (syn | rst) == syn jump clamp"] + forward),
@@ -167,16 +170,20 @@ public enum NodePacketRules {
     ]
   }
 
-  /// Out: sources of member namespaces. In: exported endpoints at exported ports.
-  private static func service(_ slice: SlicePart) -> [String] {
+  /// Overlay `service`, for what the slice's device brings: exported endpoints at exported ports. They have a chain of their
+  /// own, which other packets do not pass.
+  private static func arriving(_ slice: SlicePart) -> [String] {
+    [
+      "\(family(slice)) saddr != \(slice.cidr) drop", "ct state established,related accept",
+      "ct status dnat meta l4proto \(icmp(slice)) accept",
+    ] + exported(slice, "ct status dnat") + NodeRules.refusal(slice.family.nftMatch)
+  }
+
+  /// Overlay `service`, for what the node's own network brings: sources of member namespaces.
+  private static func leaving(_ slice: SlicePart) -> [String] {
     let ip = family(slice)
-    let device = "iifname \"\(slice.device)\""
     let link = "iifname \"\(agentLink)\""
     return [
-      "\(device) \(ip) saddr != \(slice.cidr) drop",
-      "\(device) ct state established,related accept",
-      "\(device) ct status dnat meta l4proto \(icmp(slice)) accept",
-    ] + exported(slice, "\(device) ct status dnat") + NodeRules.refusal(device) + [
       "\(link) oifname \"\(slice.device)\" ct direction reply ct state established,related accept",
       "\(link) \(ip) saddr @src-\(slice.key) oifname \"\(slice.device)\" \(ip) daddr "
         + "\(slice.cidr) accept",
@@ -244,7 +251,11 @@ public enum NodePacketRules {
   }
 
   private static func chain(_ name: String, _ type: String, _ rules: [String]) -> String {
-    "  chain \(name) {\n    type \(type);\n" + rules.map { "    \($0)\n" }.joined() + "  }\n"
+    chain(name, ["type \(type);"] + rules)
+  }
+
+  private static func chain(_ name: String, _ lines: [String]) -> String {
+    "  chain \(name) {\n" + lines.map { "    \($0)\n" }.joined() + "  }\n"
   }
 
   private static func set(_ name: String, _ lines: [String], _ elements: [String]) -> String {
