@@ -87,6 +87,15 @@ INTENDED: list[Difference] = [
         ("87f2168f20392d71", "ca5223767fdbd3eb")]),
     Difference("kubernetes/*/*: NetworkPolicy shop/*", DERIVED_IPS, r"\g<0>" + CLUSTER_IP % "web", ISOLATED),
     Difference("kubernetes/1-*/b: NetworkPolicy shop/*", DERIVED_IPS, CLUSTER_IP % "cache" + r"\g<0>", ISOLATED),
+    *(Difference("standalone/*/nft table inet starling-access",
+                 rf"(?s)(chain {way}/blue/ip {{\n[^\n]*vmap )({{[^\n]*}})(.*?)(set callers/blue/ip/_all )",
+                 rf"\1@{way}/blue/ip/to\3map {way}/blue/ip/to {{\n  type ipv4_addr : verdict\n  elements = \2\n}}\n\4",
+                 "a changed endpoint edits one element of a map") for way in ("inbound", "outbound")),
+    *(Difference("standalone/*/nft table inet starling-access", old, new, "chains are numbered by their permits")
+      for old, new in [
+          (r"(chain outbound/blue/ip/0 {\n)([^}]*)(}\nchain outbound/blue/ip/1 {\n)([^}]*)", r"\1\4\3\2"),
+          ("jump outbound/blue/ip/0", "FIRST"), ("(jump outbound/blue/ip/)1", r"\g<1>0"),
+          ("FIRST", "jump outbound/blue/ip/1")]),
 ]
 
 # The file of each stage, and the scenario's method that leads to it.

@@ -45,8 +45,8 @@ public struct AccessScript: Hashable, Sendable {
     let block = blocks.nftRanges
     for group in Set(filter.groups.keys).union([AccessFilter.everyone]) {
       objects.insert("set inet \(Self.table) \(part.set(group)) { type \(part.type); }")
-      sets[part.set(group)] = Set(filter.groups[group] ?? []).filter { $0.family == part.family }
-        .sorted()
+      let own = (filter.groups[group] ?? []).filter { $0.family == part.family }
+      sets[part.set(group)] = zip(own, own.dropFirst()).allSatisfy(<) ? own : Set(own).sorted()
     }
     let leaving = "oifname \"\(device)\" \(part.ip) daddr != \(block)"
     let arriving = "iifname \"\(device)\" \(part.ip) saddr != \(block)"

@@ -16,6 +16,8 @@ struct DestinationTable {
   private(set) var bytes = 0
   /// Indices into `destinations`; `nil` for endpoints that no rule opens.
   private var byKind: [Kind: Int?] = [:]
+  /// The entry of `byKind` that was used last. The endpoints of a service mostly follow one another.
+  private var last: (kind: Kind, index: Int?)?
   private var byPermits: [[Permit]: Int] = [:]
 
   /// A rule for every port of every service needs no addresses.
@@ -31,7 +33,8 @@ struct DestinationTable {
     _ address: IPAddress, of service: ServiceName, _ ports: [ServicePort], limit: Int
   ) -> Bool {
     let kind = Kind(service: service, ports: ports)
-    if byKind[kind] == nil {
+    let isLast = last?.kind == kind
+    if !isLast, byKind[kind] == nil {
       // Work counts as size, also if no permit comes of it.
       let matching = ServicePattern.all(matching: service).flatMap { rules[$0] ?? [] }
       bytes += matching.reduce(0) { $0 + 1 + $1.ports.count * ports.count } / 8
@@ -48,7 +51,8 @@ struct DestinationTable {
       }
       byKind[kind] = .some(byPermits[permits])
     }
-    guard let index = byKind[kind] ?? nil else { return true }
+    if !isLast { last = (kind, byKind[kind] ?? nil) }
+    guard let index = last?.index else { return true }
     bytes += address.family == .v4 ? 18 : 42
     destinations[index].addresses?.append(address)
     return bytes <= limit

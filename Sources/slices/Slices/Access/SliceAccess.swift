@@ -56,15 +56,20 @@ public typealias Callers = [IPAddress: Set<String>]
 
 extension LocalServices {
   /// A service cannot claim the workloads of another namespace.
-  public var callers: Callers {
+  public var callers: Callers { callers(among: addressesByNamespace()) }
+
+  /// Returns the callers at some addresses, which are keyed by namespace.
+  func callers(among owners: [String: Set<IPAddress>]) -> Callers {
     var out = Callers()
-    for (namespace, addresses) in addressesByNamespace() {
-      for address in addresses { out[address] = [namespace] }
+    for (namespace, addresses) in owners {
+      let names: Set<String> = [namespace]
+      for address in addresses { out[address] = names }
     }
     for service in services {
+      let name = "\(service.service)"
       for endpoint in service.endpoints
       where out[endpoint.address]?.contains(service.service.namespace) == true {
-        out[endpoint.address]?.insert("\(service.service)")
+        out[endpoint.address]?.insert(name)
       }
     }
     return out

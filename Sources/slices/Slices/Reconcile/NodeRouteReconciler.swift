@@ -120,7 +120,7 @@ public enum NodeRouteReconciler {
       (out.ipv6Cidr, out.furtherBlocks) = (device.ipv6Cidr, device.furtherBlocks)
       guard slice.access.mode != .off else { return out }
       // The host's own processes belong to no namespace.
-      var callers = local.callers.filter { sources.contains($0.key) }
+      var callers = local.callers(among: owners.filter { member.includes(namespace: $0.key) })
       for address in [device.address, device.ipv6Cidr?.embedding(device.address)].compactMap({ $0 })
       {
         callers[address] = []
