@@ -25,6 +25,8 @@ class FurtherBlocks(FleetCase):
         super().setUp()
         self.form()
         self.guests = {cluster.name: cluster.workload("tiny") for cluster in (self.a, self.b, self.c)}
+        # Its name server listens for the workloads that it has at its start.
+        self.restart(self.a)
         self.a.cli("apply", "-f", "-", "--yes", "--wait", stdin=MANIFEST)
 
     def export(self, cluster, names):

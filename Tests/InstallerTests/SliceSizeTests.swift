@@ -10,14 +10,14 @@ import Testing
 
   @Test func theLargestClusterAndTheirNumberDecide() {
     #expect(first([3, 100]) == "10.113.0.0/16 16")
-    #expect(first([3, 200]) == "10.114.0.0/15 16")
-    #expect(first([1_000, 3]) == "10.128.0.0/12 16")
-    #expect(first([5_000]) == "10.128.0.0/12 16")
-    #expect(first(Array(repeating: 3, count: 20)) == "10.116.0.0/14 64")
+    #expect(first([3, 200]) == "10.112.0.0/15 16")
+    #expect(first([1_000, 3]) == "10.112.0.0/12 16")
+    #expect(first([5_000]) == "10.112.0.0/12 16")
+    #expect(first(Array(repeating: 3, count: 20)) == "10.112.0.0/14 64")
   }
 
   @Test func aCrowdedNetworkGetsASmallerRange() {
-    #expect(first([1_000], taken: ["10.128.0.0/9"]) == "10.120.0.0/13 16")
+    #expect(first([1_000], taken: ["10.128.0.0/9", "10.112.0.0/16"]) == "10.120.0.0/13 16")
     #expect(first([1_000], taken: ["10.0.0.0/8"]) == "")
   }
 }

@@ -128,15 +128,36 @@ import Testing
     #expect(values(of: "nodeAddress") == first && world.published(by: "a").isEmpty)
   }
 
-  @Test mutating func aVolumeFromBeforeTheFurtherBlockTakesNoAddress() throws {
-    try start(.pod, "10.11.0.0/16", nodes: 60)
+  @Test(arguments: [SliceOverlay.pod, .service])
+  mutating func aVolumeFromBeforeTheFurtherBlockTakesNothing(overlay: SliceOverlay) throws {
+    try start(overlay, overlay == .pod ? "10.11.0.0/16" : "10.11.0.0/22", nodes: 60)
     let (old, allocators) = (world.registers, world.allocators)
     try setFurtherBlocks([3])
-    let chunks = values(of: "chunk")
+    for number in 0..<60 {
+      world.pod("app-\(number)", "10.100.0.\(number + 1)", on: "node\(number)")
+    }
+    try settle()
+    let before = world.networks
     world.registers = old
     world.peer = OperatorPeer("a", allocators: allocators)
     (world.peer.standing, world.peer.doubt) = (.unconfirmed, .everything)
     try settle()
-    #expect(values(of: "chunk") == chunks)
+    #expect(world.networks.filter { before[$0.key] != $0.value }.keys.sorted() == [])
+  }
+
+  @Test mutating func olderAgentsAndCRDsArePublished() throws {
+    try start(.service, "10.11.0.0/16", nodes: 2)
+    #expect(world.registers["cluster/a/nodes"] == nil)
+    world.pod(
+      "agent", "192.0.2.1", on: "node0", in: NodeWorld.namespace,
+      labels: [ObjectNames.program: ObjectNames.agentProgram], isHost: true)
+    try settle()
+    #expect(world.registers["cluster/a/nodes"]?.value["outdated"] == true)
+    world.remove(.pods, NodeWorld.namespace, "agent")
+    try settle()
+    #expect(world.registers["cluster/a/nodes"]?.value["outdated"] == nil)
+    world.objects.setServed(.nodeTables, false)
+    try settle()
+    #expect(world.registers["cluster/a/nodes"]?.value["outdated"] == true)
   }
 }

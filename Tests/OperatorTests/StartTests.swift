@@ -214,6 +214,26 @@ import Tunnel
     #expect(!world.objects.all(.endpointSlices).contains { $0.namespace == NodeWorld.namespace })
   }
 
+  @Test func aFurtherBlockStaysInAGatewayWhileItsTunnelsAreKept() {
+    func plan(_ blocks: [String]) -> GatewayPlan {
+      GatewayPlan(slices: [
+        TunnelSliceConfig(
+          slice: "blue", device: "sl-blue", addresses: [],
+          localBlocks: blocks.compactMap { IPPrefix($0) },
+          identity: TunnelIdentity(certificate: [], privateKey: []))
+      ])
+    }
+    let (written, planned) = (plan(["10.11.0.0/20", "10.11.48.0/20"]), plan(["10.11.0.0/20"]))
+    var inherited = InheritedTunnels(written: written, planned: planned)
+    for isKept in [true, false] {
+      var out = planned
+      inherited.release(
+        planned: planned, keeping: isKept ? [SliceTrace.Link(slice: "blue", cluster: "b")] : [])
+      inherited.apply(to: &out, doubted: [])
+      #expect(out == (isKept ? written : planned))
+    }
+  }
+
   @Test func writtenTunnelsStayUntilTheStateAsksForOthers() {
     func plan(_ keys: [String: UInt8]) -> GatewayPlan {
       GatewayPlan(

@@ -79,7 +79,14 @@ import Testing
     manifest.members[0].furtherBlocks = [5]
     #expect(
       refusal(of: manifest).contains("b runs release 0.2.0, which cannot reach further blocks"))
+    world.set("cluster/b/info", nil)
+    #expect(refusal(of: manifest).contains("b has not joined"))
     world.join("b")
+    for isOutdated in [true, false] {
+      let write = ClusterNodes(count: 2, isOutdated: isOutdated).write(for: "b", in: world.table)
+      world.apply([try #require(write)])
+      #expect(refusal(of: manifest).contains("b has node agents or CRDs") == isOutdated)
+    }
     try world.apply(manifest)
 
     makeEarlier("c")
@@ -120,9 +127,9 @@ import Testing
   }
 
   @Test mutating func aPlanComparesTheBlocksWithTheCluster() throws {
-    #expect(NodeCount.write(4, of: "a", in: world.table) == nil)
-    world.apply([try #require(NodeCount.write(60, of: "a", in: world.table))])
-    #expect(NodeCount.write(65, of: "a", in: world.table) == nil)
+    #expect(ClusterNodes(count: 4).write(for: "a", in: world.table) == nil)
+    world.apply([try #require(ClusterNodes(count: 60).write(for: "a", in: world.table))])
+    #expect(ClusterNodes(count: 65).write(for: "a", in: world.table) == nil)
     var linked = slice(
       "linked", cidr: "10.12.0.0/16", members: [member("a", ["pay"])], overlay: .pod)
     let warning = "a needs about 60 of its 48 Pod ranges, one for each node; "

@@ -23,8 +23,11 @@ public struct SliceSize: Hashable, Sendable {
     let wanted = bits((nodes.max() ?? 0) * addressesPerNode)
     let block = min(max(wanted, blockBits.lowerBound), blockBits.upperBound)
     return (max(32 - indexBits - block, 10)...16).flatMap { length in
-      let free = (113...254).compactMap { IPPrefix("10.\($0).0.0/\(length)") }
-        .filter { range in !taken.contains(where: range.overlaps) }
+      // Google Cloud's automatic subnets are in 10.128.0.0/9 (cloud.google.com/vpc/docs/subnets), so a wide range starts below.
+      let free = ((length == 16 ? 113 : 112)...254).compactMap {
+        IPPrefix("10.\($0).0.0/\(length)")
+      }
+      .filter { range in !taken.contains(where: range.overlaps) }
       return free.prefix(16).map { SliceSize(cidr: $0, maxClusters: 1 << indexBits) }
     }
   }

@@ -263,6 +263,8 @@ public struct Operator: Sendable {
       plan, objects, changed: changed, services: services, outdated: facts.consenting,
       now: now.instant)
     report.addressUse = nodes.addressUse
+    // The CRD of NodeTables came with the fields for further blocks, which an earlier CRD prunes.
+    report.hasOutdatedNodes = nodes.hasOlderAgents || !objects.isServed(.nodeTables)
     let addresses = AddressWarnings(
       plan.addressUse + nodes.addressUse, cluster: configuration.cluster.cluster)
     events.update("addresses", addresses.statements(objects))

@@ -364,7 +364,8 @@ public struct Controller: Sendable {
       writes += records.claimsWrites(view, registers, now: now.instant)
       schedule.request(at: records.nextDeadline)
       if let count = exports.nodes?.count,
-        let write = NodeCount.write(count, of: cluster, in: registers)
+        let write = ClusterNodes(count: count, isOutdated: report.hasOutdatedNodes)
+          .write(for: cluster, in: registers)
       {
         writes.append(write)
       }

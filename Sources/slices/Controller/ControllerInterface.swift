@@ -172,6 +172,8 @@ public struct DataPathReport: Hashable, Sendable {
   public var recheckAfter: Duration?
   /// The time at which the next certificate is due.
   public var nextRenewal: WallTime?
+  /// See `ClusterNodes.isOutdated`.
+  public var hasOutdatedNodes = false
   /// How full the pools are that the platform allots itself.
   public var addressUse: [AddressUse] = []
 

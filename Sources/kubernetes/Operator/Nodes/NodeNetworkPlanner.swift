@@ -77,6 +77,9 @@ public struct NodeNetworkPlanner: Sendable {
   /// The time at which the plan changes by itself.
   var deadline: Instant? { [path.deadline, inheritedFilters.deadline].compactMap { $0 }.min() }
 
+  /// True if a node agent is of an earlier release.
+  var hasOlderAgents: Bool { !layout.pods.olderAgents.isEmpty }
+
   /// The outstanding requests for NodeTables.
   var tableActions: TableActions { isStale ? TableActions() : path.actions }
 
@@ -281,11 +284,13 @@ public struct NodeNetworkPlanner: Sendable {
     var parts = planned
     for old in written.parts[place] ?? [] {
       guard let kept = outdated[old.name] else { continue }
-      let outdated = OutdatedPart(written: old, namespaces: kept, pods: pods, all: layout.pods)
+      var outdated = OutdatedPart(written: old, namespaces: kept, pods: pods, all: layout.pods)
       if let index = parts.firstIndex(where: { $0.name == old.name }) {
         parts[index] = outdated.part(beside: parts[index])
         continue
       }
+      // The state may have the slice, and lack the block of this node's address.
+      outdated.namespaces.formUnion(layout.slices.first { $0.name == old.name }?.namespaces ?? [])
       var part = outdated.part(beside: nil)
       part.gateways = layout.gateways(of: old.name, in: old.block)
         .neighbours(of: underlay, leaders: old)

@@ -44,6 +44,7 @@ struct NodePods: Sendable {
   private var byNode: [String: Set<ObjectKey>] = [:]
   /// The Pods that are gateways.
   private(set) var gateways: [ObjectKey: Pod] = [:]
+  private(set) var olderAgents: Set<ObjectKey> = []
   private(set) var inHostNetwork: [ObjectKey: Pod] = [:]
   /// The Pod of each address. Pods in a node's network are left out.
   private var places: [IPAddress: ObjectKey] = [:]
@@ -87,6 +88,7 @@ struct NodePods: Sendable {
       for address in new.addresses where !new.usesHostNetwork { places[address] = key }
     }
     inHostNetwork[key] = new?.usesHostNetwork == true ? new : nil
+    if new?.agent == .older { olderAgents.insert(key) } else { olderAgents.remove(key) }
     gateways[key] = new?.gateway == nil ? nil : new
     return Set([old?.node, new?.node].compactMap { $0 })
   }

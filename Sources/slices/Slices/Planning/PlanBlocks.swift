@@ -65,6 +65,7 @@ struct PlanBlocks {
     for block in held where !out.contains(block) && block != member.block {
       notes.append(
         "\(member.cluster) gives up block \(block): the connections of its nodes and Pods there end"
+          + (manifest.network.overlay == .pod ? ", and those Pods have to be restarted" : "")
       )
     }
     return out

@@ -83,15 +83,23 @@ struct PlanRules<Source: RegisterSource> {
     let grown = wanted.indices.first { !Set(wanted[$0]).isSubset(of: held[$0]) }
     for (index, member) in manifest.members.enumerated()
     where grown != nil || current.members[member.cluster] == nil {
-      let record = source.value(SlicePath.clusterInfo(member.cluster).text)
-      guard
-        let warning = ClusterAbilities(record: record)?
-          .warning(without: .furtherBlocks, "cannot reach further blocks")
-      else { continue }
+      guard let lack = lackOfFurtherBlocks(in: member.cluster) else { continue }
       errors.add(
         grown.map { "spec.members[\($0)].furtherBlocks" } ?? "spec.members[\(index)]",
-        "\(member.cluster) \(warning); upgrade it first")
+        "\(member.cluster) \(lack)")
     }
+  }
+
+  private func lackOfFurtherBlocks(in cluster: String) -> String? {
+    let lack = "cannot reach further blocks"
+    guard
+      let abilities = ClusterAbilities(record: source.value(SlicePath.clusterInfo(cluster).text))
+    else { return "has not joined, and may run a release that \(lack); let it join first" }
+    if let warning = abilities.warning(without: .furtherBlocks, lack) {
+      return "\(warning); upgrade it first"
+    }
+    return ClusterNodes(of: cluster, in: source).isOutdated
+      ? "has node agents or CRDs of an earlier release, which \(lack); upgrade them first" : nil
   }
 
   private func checkProfile() {

@@ -14,7 +14,7 @@ extension SliceManifest {
       let blocks = indices.compactMap(layout.block)
       let singles = blocks.map { PodChunks.allotted(of: $0, overlay: network.overlay) }
       guard let first = singles.first else { return [] }
-      let count = nodes[member.cluster] ?? NodeCount.of(member.cluster, in: source) ?? 0
+      let count = nodes[member.cluster] ?? ClusterNodes(of: member.cluster, in: source).count
       let addresses = AddressUse(
         .addresses, of: name, needed: count + endpointCount(of: member.cluster, in: source),
         limit: AddressAllocator(block: first, furtherBlocks: Array(singles.dropFirst())).capacity)

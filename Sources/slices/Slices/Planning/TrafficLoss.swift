@@ -74,7 +74,7 @@ private struct SliceComparison {
       || (old.network?.ipv6Cidr != nil && old.network?.ipv6Cidr != new.network?.ipv6Cidr)
     for member in active {
       guard let next = new.member(member.cluster), next.isActive, next.block == member.block,
-        !isRenumbered
+        member.furtherBlocks.allSatisfy(next.furtherBlocks.contains), !isRenumbered
       else {
         cut.insert(member.cluster)
         continue

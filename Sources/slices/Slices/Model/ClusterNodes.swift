@@ -1,0 +1,35 @@
+internal import Base
+
+/// `cluster/<c>/nodes`: what an admin's plans have to know of a cluster's nodes. A small cluster has no such register.
+public struct ClusterNodes: Hashable, Sendable {
+  /// Roughly how many nodes need an address in each slice.
+  public var count: Int
+  /// Whether node agents or CRDs are of a release that knows no further blocks.
+  public var isOutdated: Bool
+
+  public init(count: Int, isOutdated: Bool = false) {
+    self.count = Int(UInt16(clamping: count))
+    self.isOutdated = isOutdated
+  }
+
+  /// Reads what a cluster has published.
+  init(of cluster: String, in source: some RegisterSource) {
+    let value = source.value(SlicePath.clusterNodes(cluster).text)
+    self.init(
+      count: Int(clamping: value?["count"]?.integer ?? 0),
+      isOutdated: value?["outdated"] == .bool(true))
+  }
+
+  /// Returns the write that publishes this, if one is needed. The count may be off by a tenth or by four, so that an
+  /// autoscaler causes few changes.
+  public func write(for cluster: String, in source: some RegisterSource) -> RegisterWrite? {
+    let old = ClusterNodes(of: cluster, in: source)
+    guard isOutdated != old.isOutdated || abs(count - old.count) > max(4, old.count / 10) else {
+      return nil
+    }
+    var writer = FieldWriter(withDefaults: false)
+    writer.put("count", .integer(Int64(count)))
+    writer.put("outdated", isOutdated, default: false)
+    return RegisterWrite(path: SlicePath.clusterNodes(cluster).text, value: writer.value)
+  }
+}
