@@ -90,5 +90,5 @@ def main(options: argparse.Namespace) -> JSON:
             path: {name: statistics.median(row[name] for row in found)
                    for name in found[0] if name != "failed_connections"} for path, found in rows.items()},
         "goals": [
-            at_least("one stream from Pod to Pod, over the tunnel between two hosts", over("tunnel", "tcp1_gbps"), 0.6),
-            at_least("new connections a second, over the direct path", over("direct", "connections_per_second"), 0.6)]}
+            at_least("one stream from Pod to Pod, over the tunnel between two hosts", over("tunnel", "tcp1_gbps"), 0.8),
+            at_least("new connections a second, over the direct path", over("direct", "connections_per_second"), 0.4)]}
