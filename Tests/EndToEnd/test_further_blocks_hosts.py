@@ -42,6 +42,9 @@ class FurtherBlocks(FleetCase):
 
     def findings(self):
         found = json.loads(self.b.cli("doctor", "-o", "json", check=False).stdout)["findings"]
+        for each in found:
+            if each["code"] in ("ExportRefused", "NoReadyEndpoints"):
+                self.assertIn("a further block", each["advice"])
         return [(each["code"], each["command"]) for each in found if each["object"] == "slice/tiny/addresses"]
 
     def wait_for_use(self, needed, limit):
@@ -57,7 +60,7 @@ class FurtherBlocks(FleetCase):
         self.wait_for_use(9, 10)
         self.assertEqual(self.findings(), [("QuotaNearlyFull", "starling slice grow tiny b")])
         before = {name: self.address(name) for name in names[:8]}
-        self.assertIn("starling slice grow tiny b", a.cli("plan", "-f", "-", stdin=MANIFEST))
+        self.assertIn("b needs about 9 of its 10 addresses", a.cli("plan", "-f", "-", stdin=MANIFEST))
         self.export(b, names[8:])
         self.wait_for_use(13, 10)
         self.assertEqual(self.findings(), [("QuotaFull", "starling slice grow tiny b")])
@@ -101,3 +104,6 @@ class FurtherBlocks(FleetCase):
         for address in after.values():
             clusters.eventually(lambda address=address: self.caller("a", "b", address), 30, address, 0.1)
         self.assertTrue(self.fetch())
+
+        undone = a.cli("plan", "-f", "-", stdin=a.cli("rollback", "tiny", "--print"))
+        self.assertIn("b gives up block", undone)

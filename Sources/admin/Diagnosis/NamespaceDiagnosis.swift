@@ -65,16 +65,17 @@ struct NamespaceDiagnosis {
       case .own where wanted == nil: .noSlice
       case .own, nil: nil
       }
+    let facts = Facts(refusal: refusal.lacksAddresses ? .noAddress : cause)
     // A host's file can name another slice than that of the namespace.
     let readers = refusal.slice.isEmpty ? wanted : slice
     return Finding(
-      .exportRefused, object, refusal.reason, slice: readers?.name, facts: Facts(refusal: cause))
+      .exportRefused, object, refusal.reason, slice: readers?.name, facts: facts)
   }
 }
 
 /// Why a ServiceExport has no effect, although nothing is wrong with the object itself.
 enum RefusalCause: String {
-  case noService, noSlice
+  case noService, noSlice, noAddress
   /// A stand-in or an alias has the Service's name.
   case nameTaken
 
@@ -87,6 +88,7 @@ enum RefusalCause: String {
       "Starling's Service leaves within seconds. If it stays, give the namespace the label that its Event names. "
         + "Then create yours, or run the restore again. "
         + "If this cluster only calls the service, delete the ServiceExport."
+    case .noAddress: "Give the cluster a further block: see the finding QuotaFull."
     case .noSlice:
       "Apply the slice that the namespace is meant for, and let it list the namespace for this cluster."
     }

@@ -66,6 +66,7 @@ public enum SliceDiagnosis {
   ) -> [Finding] {
     let namespaces = NamespaceDiagnosis(view: view, cluster: cluster, services: services)
     var out = refusals.map(namespaces.finding) + namespaces.labels
+    let unplaced = Set(refusals.filter(\.lacksAddresses).map(\.service))
     if services != nil { out += NameLimits(view: view, cluster: cluster).findings }
     for slice in view.slices(of: cluster) {
       if let member = slice.member(cluster), member.block != nil, member.gateways.isEmpty,
@@ -104,7 +105,7 @@ public enum SliceDiagnosis {
         out.append(Finding(.endpointOverlap, problem.path, problem.message, slice: slice.name))
       }
       for service in slice.services
-      where service.export(of: cluster) != nil
+      where service.export(of: cluster) != nil && !unplaced.contains(service.service)
         && !service.exports.contains(where: { $0.endpoints.contains(where: \.ready) })
       {
         out.append(

@@ -36,7 +36,7 @@ struct PlanBlocks {
         guard let block = out[index].block else {
           errors.add(
             "spec.members[\(index)]", "no block is left for \"\(member.cluster)\"",
-            allowed: "\(layout.blockCount) members")
+            allowed: "\(layout.blockCount) blocks, with the members' furtherBlocks")
           continue
         }
         firm[block] = member.cluster
@@ -45,6 +45,12 @@ struct PlanBlocks {
     for index in out.indices {
       let further = furtherBlocks(of: out[index], at: index, firm, notes: &notes)
       out[index].furtherBlocks = further.isEmpty ? nil : further
+    }
+    let hasGrown = out.contains {
+      $0.furtherBlocks?.count ?? 0 > current.furtherBlocks(of: $0.cluster).count
+    }
+    if hasGrown, firm.count == layout.blockCount {
+      notes.append("no block is left for a further member")
     }
     return out
   }

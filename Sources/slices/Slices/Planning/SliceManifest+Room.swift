@@ -15,8 +15,9 @@ extension SliceManifest {
       let singles = blocks.map { PodChunks.allotted(of: $0, overlay: network.overlay) }
       guard let first = singles.first else { return [] }
       let count = nodes[member.cluster] ?? ClusterNodes(of: member.cluster, in: source).count
+      // A host publishes no count, and is one node.
       let addresses = AddressUse(
-        .addresses, of: name, needed: count + endpointCount(of: member.cluster, in: source),
+        .addresses, of: name, needed: max(count, 1) + endpointCount(of: member.cluster, in: source),
         limit: AddressAllocator(block: first, furtherBlocks: Array(singles.dropFirst())).capacity)
       let ranges =
         network.overlay == .pod ? [AddressUse(podRangesOf: name, nodes: count, blocks: blocks)] : []

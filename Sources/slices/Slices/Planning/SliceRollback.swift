@@ -35,6 +35,12 @@ public struct SliceRollback: Sendable {
     before.apply(writes)
     guard var manifest = try SliceManifest(named: name, in: before) else { return }
     manifest.members = manifest.members.filter { isAdmitted($0.cluster) }
+    // A manifest without the field would keep the present ones.
+    let current = CurrentSlice(name, in: table)
+    for (index, member) in manifest.members.enumerated()
+    where member.furtherBlocks == nil && !current.furtherBlocks(of: member.cluster).isEmpty {
+      manifest.members[index].furtherBlocks = []
+    }
     self.manifest = manifest
   }
 
@@ -52,9 +58,6 @@ public struct SliceRollback: Sendable {
     var values = Dictionary(writes.map { ($0.path, $0.value) }, uniquingKeysWith: { $1 })
     let paths = wanted.members.map { SlicePath.member(slice: name, cluster: $0.cluster).text }
     let returning = paths.indices.filter { values.keys.contains(paths[$0]) }
-    for index in returning where wanted.members[index].furtherBlocks == nil {
-      wanted.members[index].furtherBlocks = []
-    }
     // A member that joined at the same time as the last change keeps its block.
     let taken = Set(
       paths.indices.filter { !values.keys.contains(paths[$0]) }
@@ -95,6 +98,7 @@ public struct SliceRollback: Sendable {
       }
     }
     builder.noteAbilities(for: wanted)
+    builder.notes += wanted.roomWarnings(in: table)
     builder.notes += lostMembers.map { "\($0) is not admitted any more and stays out" }
     return builder.plan(for: name)
   }

@@ -23,6 +23,10 @@ public enum ServiceExportReconciler {
     public var slice: String
     public var reason: String
 
+    fileprivate static let noAddress = "found no address in the block"
+    /// Whether the cluster's blocks are full.
+    public var lacksAddresses: Bool { reason.hasSuffix(Self.noAddress) }
+
     public init(service: ServiceName, slice: String, reason: String) {
       self.service = service
       self.slice = slice
@@ -201,7 +205,7 @@ public enum ServiceExportReconciler {
     }
     if unplaced > 0 {
       plan.unplaced[service.service] = unplaced
-      plan.refuse(service, "\(unplaced) endpoints found no address in the block")
+      plan.refuse(service, "\(unplaced) endpoints \(Refusal.noAddress)")
     }
     return export
   }
