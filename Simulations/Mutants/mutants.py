@@ -275,8 +275,8 @@ MUTANTS = [
     ),
     (
         "controller: clients of a slice do not see its names", CONTROLLER,
-        "case .all: ClientViews(others: Set(slices))",
-        "case .all: ClientViews(others: MUTANT ? [] : Set(slices))",
+        "?? ClientViews(others: Set(slices))",
+        "?? ClientViews(others: MUTANT ? [] : Set(slices))",
     ),
     (
         "controller: names keep to the view as it was", CONTROLLER,
