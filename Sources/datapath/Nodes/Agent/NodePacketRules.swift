@@ -54,7 +54,7 @@ public enum NodePacketRules {
         forward += (slice.overlay == .service ? leaving(slice) : pod(slice)).map { match + $0 }
       }
     }
-    // Every packet pays for each hook that has a chain, and an empty one of type `nat` is no exception.
+    // Every packet pays for each hook that has a chain, even an empty one.
     let optional = [
       ("track", "filter hook prerouting priority raw", tracking),
       ("prerouting", "nat hook prerouting priority dstnat", prerouting),

@@ -33,7 +33,7 @@ public struct AddressUse: Hashable, Sendable {
   /// True if something has got no address.
   public var isExhausted: Bool { needed > limit }
 
-  /// What the pool holds, for a sentence.
+  /// The pool's content, for a sentence.
   public var unit: String {
     switch pool {
     case .addresses: "addresses for nodes and exported endpoints"

@@ -44,7 +44,7 @@ public struct SliceMember: Hashable, Sendable {
   public var rank: Int?
 
   public static let namespaceLimit = 256
-  /// With the first block and their IPv6 twins they make the 16 ranges that a tunnel takes.
+  /// A tunnel takes 16 ranges: these, the first block, and their IPv6 twins.
   public static let furtherBlockLimit = 7
   static let greatestRank = 1 << 30
   /// Stands for each namespace that no slice of the cluster names and that is not the cluster's own.
