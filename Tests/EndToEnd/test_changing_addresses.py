@@ -135,6 +135,8 @@ def test_hosts_with_only_ipv6_need_no_option(net):
     a.node.ip(f"addr add {second}/64 dev eth0 nodad preferred_lft 0")
     a.settings = {"advertise": [f"[{second}]:7946"]}
     internet.add_filter(net.core, f"ip6 saddr {second} udp sport 7946 counter")
+    # A peer sends to the address that it heard last. If a spoke first, b would never ask the second one.
+    internet.add_filter(net.core, f"ip6 saddr {a.address} udp sport 7946 drop")
     b.offer()
     net.form(cidr="fd11::/48")
     a.wait_for_answer(kind="AAAA")
