@@ -76,7 +76,7 @@ let folders: [String: Set<String>] = [
   "agreement": [
     "CLZ4", "Membership", "Peer", "PeerIO", "Replication", "SetReconciliation", "Wire",
   ],
-  "slices": ["Controller", "Naming", "Slices"],
+  "slices": ["Controller", "Naming", "Slices", "SlicesIO"],
   "datapath": [
     "CBoringGCM", "CIPsecMB", "CNode", "COpenSSL", "Netlink", "NetlinkIO", "NodeHost",
     "NodeObjects",
@@ -208,6 +208,7 @@ let package = Package(
 
     // The adapters. X decides, XIO does; each outside library is used by one of them.
     adapter("POSIX", ["Base"], []),
+    adapter("SlicesIO", ["Base", "POSIX", "Slices"], []),
     adapter("NetlinkIO", ["Netlink", "POSIX"], []),
     adapter(
       "Host", ["Base", "POSIX"],
@@ -270,7 +271,8 @@ let package = Package(
     adapter(
       "Feeds",
       [
-        "Base", "Kubernetes", "KubernetesIO", "NodeObjects", "Nodes", "Operator", "POSIX", "Tunnel",
+        "Base", "Kubernetes", "KubernetesIO", "NodeObjects", "Nodes", "Operator", "POSIX", "Slices",
+        "Tunnel",
         "TunnelIO",
       ],
       [
@@ -290,13 +292,14 @@ let package = Package(
         "API", "Base", "Controller", "Diagnosis", "DiagnosisIO", "Feeds", "Host", "Identity",
         "Kubernetes", "KubernetesIO", "Membership", "Naming", "Netlink", "NetlinkIO", "Nodes",
         "Operator", "Peer", "PeerIO", "POSIX", "Replication", "SetReconciliation", "Slices",
-        "Sockets",
+        "SlicesIO", "Sockets",
         "Standalone", "Tunnel", "TunnelIO", "Wire",
       ],
       [
+        .product(name: "AsyncHTTPClient", package: "async-http-client"),
         .product(name: "Logging", package: "swift-log"),
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-      ] + nio("NIOCore", "NIOPosix")),
+      ] + nio("NIOCore", "NIOHTTP1", "NIOPosix")),
     adapter(
       "Admin",
       [
@@ -355,6 +358,7 @@ let package = Package(
       name: "starling-node",
       dependencies: [
         "Base", "Netlink", "NetlinkIO", "NodeHost", "NodeObjects", "Nodes", "POSIX", "Slices",
+        "SlicesIO",
       ],
       swiftSettings: settings, linkerSettings: nodeExecutable),
     .executableTarget(

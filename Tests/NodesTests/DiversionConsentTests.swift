@@ -11,10 +11,7 @@ import Testing
     ("kube-system/kube-dns", "10.96.0.10"), ("other/db", "10.96.0.30"), ("pay/api", "10.96.0.40"),
   ]
 
-  private func kept(
-    _ service: String, _ address: String, label: JSON = "true", annotation: JSON? = nil,
-    local: JSON? = nil
-  ) -> Bool {
+  private func objects(label: JSON = "true", annotations: JSON?) -> ClusterObjects {
     var objects = ClusterObjects()
     let labels = ["shop": "blue", "default": "blue", "kube-system": "blue", "pay": "green"]
     for (name, slice) in labels {
@@ -29,9 +26,17 @@ import Testing
       let spec: JSON = ["clusterIP": .string(address), "clusterIPs": [.string(address)]]
       var object = KubernetesObject(
         .services, ObjectKey(namespace: parts[0], name: parts[1]), ["spec": spec])
-      object.json["metadata"]?["annotations"] = annotation.map { ["starling.dev/span": $0] }
+      object.json["metadata"]?["annotations"] = annotations
       objects.put(object, .services)
     }
+    return objects
+  }
+
+  private func kept(
+    _ service: String, _ address: String, label: JSON = "true", annotation: JSON? = nil,
+    local: JSON? = nil
+  ) -> Bool {
+    let objects = objects(label: label, annotations: annotation.map { ["starling.dev/span": $0] })
     var diversion: JSON = [
       "service": .string(service), "clusterIP": .string("\(address):80"), "transport": "TCP",
       "permille": 0,
@@ -53,6 +58,15 @@ import Testing
   @Test func callersOutsideOfTheSliceAreSteeredOnlyWithTheAnnotation() {
     #expect(!kept("shop/web", "10.96.0.20", local: ["10.100.0.9:80"]))
     #expect(kept("shop/web", "10.96.0.20", annotation: "true", local: ["10.100.0.9:80"]))
+  }
+
+  @Test(arguments: [true, false]) func aDoorOpensOnlyWithTheAnnotation(isAnnotated: Bool) throws {
+    let objects = objects(annotations: isAnnotated ? ["starling.dev/front-door": "true"] : nil)
+    let opened = try Self.services.map(\.0).filter { name in
+      let door = try NodeDoor(["service": .string(name), "open": true])
+      return DiversionConsent.allows(door, in: "blue", objects)
+    }
+    #expect(opened == (isAnnotated ? ["shop/web"] : []))
   }
 
   @Test func aServiceVouchesOnlyForItsOwnAddress() {

@@ -143,7 +143,17 @@ import Testing
   mutating func outsideClientsAreFoundByTheSelector(type: String, app: String, isFound: Bool) {
     put(.workloads, cap: "9", spec: ["template": ["metadata": ["labels": ["app": "web"]]]])
     put(.services, cap: nil, spec: ["type": .string(type), "selector": ["app": .string(app)]])
-    #expect(workload?.hasOutsideClients == isFound)
+    #expect(workload?.hasOutsideClients == isFound && workload?.leastCount == 0)
+  }
+
+  @Test mutating func onePodStaysWhereACloudSendsStraightToPods() {
+    put(
+      .workloads, cap: "9",
+      spec: ["replicas": 3, "template": ["metadata": ["labels": ["app": "web"]]]])
+    var service = KubernetesObject(.services, key, ["spec": ["selector": ["app": "web"]]])
+    service.json["metadata"]?["annotations"] = ["cloud.google.com/neg-status": "{}"]
+    objects.put(service, .services)
+    #expect(workload?.leastCount == 1)
   }
 
   @Test(arguments: [

@@ -24,7 +24,7 @@ final class KubernetesCluster: TrafficCluster {
     self.server = server
     application = Application(site, workloads, server: server, plan: plan)
     nodes = plan.clusters[site.index].ruleDelays.enumerated().map {
-      SimulatedNode(name: "node-\($0)", agentDelay: $1, server: server, site: site)
+      SimulatedNode(name: "node-\($0)", agentDelay: $1, server: server, site: site, workloads)
     }
     server.onChange = { [unowned self] in objectChanged($0) }
     createNodes()

@@ -3,6 +3,8 @@ internal import Kubernetes
 internal import NodeObjects
 internal import Nodes
 internal import Operator
+internal import Slices
+internal import Tunnel
 
 /// A node of a Kubernetes cluster: Starling's agent with its feed, and kube-proxy.
 ///
@@ -26,6 +28,11 @@ final class SimulatedNode {
   private var changed = Changes<ObjectID>.all
   private var composer: NodeComposer
   private var reader = DocumentReader()
+  private let prober: SimulatedProber
+  /// The slice in the document in force.
+  private var part: SlicePart?
+  /// The agent's answer to the tunnels, and what it follows from.
+  private var failover: (answering: AnsweringBlocks?, plan: NodeFailover, rules: LoadedRules?)?
   /// The feed's last document, and the one in force.
   private var written: NodeComposer.Composition?
   private var applied: NodeComposer.Composition?
@@ -33,13 +40,19 @@ final class SimulatedNode {
   private lazy var feed = Worker(site) { [unowned self] in acknowledge(then: $0) }
   private lazy var proxy = Worker(site) { [unowned self] in syncProxy(then: $0) }
 
-  init(name: String, agentDelay: Duration, server: SimulatedAPIServer, site: Site) {
+  init(
+    name: String, agentDelay: Duration, server: SimulatedAPIServer, site: Site,
+    _ workloads: Workloads
+  ) {
+    prober = SimulatedProber(site, workloads)
     network = ObjectID(.nodeNetworks, ObjectKey(name: name))
     self.agentDelay = agentDelay
     self.server = server
     self.site = site
     composer = NodeComposer(.node(name))
     for type in Self.watched { objects[type] = ObjectStore() }
+    prober.isPaused = { [unowned self] in stall.contains(self.site.now) }
+    prober.onChange = { [unowned self] in feed.request() }
   }
 
   private static let watched: Set<ResourceType> = [
@@ -53,7 +66,24 @@ final class SimulatedNode {
   func diversion(of address: IPAddress) -> LoadedRules.Diversion? {
     let isOrphaned =
       stall.contains(site.now) && site.now >= stall.lowerBound + DiversionLease.length
-    return isOrphaned ? nil : rules?.diversions[address]
+    return isOrphaned ? nil : (failover?.rules ?? rules)?.diversions[address]
+  }
+
+  /// Lets the agent hear from the gateways which clusters answer.
+  func hearGateways() {
+    guard let part, !stall.contains(site.now) else { return }
+    let ranges = site.tunnels.answering(from: site.name).flatMap(\.remoteBlocks)
+    let answering = gatewayLoss == nil || isStranded ? AnsweringBlocks(ranges, in: part) : nil
+    guard failover == nil || failover?.answering != answering else { return }
+    var slices = [part]
+    let plan = NodeFailover(
+      &slices, answering: answering.map { [part.name: $0] } ?? [:], attachments: [])
+    failover = (answering, plan, LoadedRules(slices[0]))
+  }
+
+  /// Returns the addresses that get a Service's connections in place of one that does not answer.
+  func fallback(for address: IPAddress, _ transport: TransportProtocol) -> [IPAddress]? {
+    failover?.plan.targets(for: .init(IPEndpoint(address, port: 80), transport))?.map(\.address)
   }
 
   /// True if the agent has noticed that no gateway answers.
@@ -98,11 +128,12 @@ final class SimulatedNode {
     guard let document = written, !isCurrent else { return done() }
     site.after(max(.zero, stall.upperBound - site.now) + site.delay(upTo: agentDelay)) { [self] in
       do {
-        rules = try reader.read(document.bytes).slices.first.map(LoadedRules.init)
+        part = try reader.read(document.bytes).slices.first
       } catch {
         preconditionFailure("the agent of \(network.key) refuses its document: \(error)")
       }
-      applied = document
+      (applied, rules, failover) = (document, part.map(LoadedRules.init), nil)
+      prober.follow(rules)
       site.log(
         "\(network.key) applies generation \(document.generation ?? 0): \(rules?.description ?? "no slice")"
       )
@@ -114,7 +145,9 @@ final class SimulatedNode {
   /// Like `NodeAcknowledger`: it polls the agent every 100 ms, and pauses for 400 ms after a write.
   private func acknowledge(then done: @escaping () -> Void) {
     site.after(site.delay(upTo: .milliseconds(100))) { [self] in
-      server.patch(network, ["status": NodeAcknowledgement(generation: applied?.generation).patch])
+      var acknowledgement = NodeAcknowledgement(generation: applied?.generation)
+      if !prober.results.outcomes.isEmpty { acknowledgement.probes = prober.results.json }
+      server.patch(network, ["status": acknowledgement.patch])
       site.after(.milliseconds(400), done)
     }
   }

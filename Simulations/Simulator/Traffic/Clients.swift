@@ -87,6 +87,12 @@ final class Clients {
     return nil
   }
 
+  /// Returns the endpoints that the first node's client gets now.
+  func endpoints(of service: TrafficPlan.Service) -> Set<IPAddress> {
+    let addresses = answers.values.flatMap { $0[service]?.addresses ?? [] }
+    return Set(addresses.flatMap { cluster.backends(of: $0, on: 0) })
+  }
+
   /// Follows a connection through the client's node, the tunnel and the serving node.
   func failure(
     from node: Int, to address: IPAddress, _ service: TrafficPlan.Service,

@@ -18,6 +18,7 @@ final class HostCluster: TrafficCluster, SimulatedPlatform {
   private var planner: HostPlanner
   private var end: TunnelEnd
   private var loaded: [NodeSlice] = []
+  private var prober: SimulatedProber
   /// The clusters whose tunnel answers.
   private var answering: Set<String> = []
   /// The longest time that packet rules take to load.
@@ -28,6 +29,7 @@ final class HostCluster: TrafficCluster, SimulatedPlatform {
     self.workloads = workloads
     self.loadDelay = loadDelay
     planner = HostPlanner(cluster: site.name)
+    prober = SimulatedProber(site, workloads)
     end = TunnelEnd(cluster: site.name, replica: "0")
   }
 
@@ -42,6 +44,8 @@ final class HostCluster: TrafficCluster, SimulatedPlatform {
   func start(_ process: SimulatedProcess) {
     (planner, answering, isIdle) = (HostPlanner(cluster: site.name), [], true)
     runner = SimulatedPasses(process, platform: self)
+    prober = SimulatedProber(site, workloads)
+    prober.onChange = { [unowned self] in runner?.wake() }
     end = TunnelEnd(cluster: site.name, replica: "0")
     end.onChange = { [unowned self] in
       process.schedule(after: site.delay(upTo: .milliseconds(100))) { [self] in
@@ -54,7 +58,10 @@ final class HostCluster: TrafficCluster, SimulatedPlatform {
     site.tunnels.add(end)
   }
 
-  func crashed() { site.tunnels.remove(end) }
+  func crashed() {
+    site.tunnels.remove(end)
+    prober.follow(nil)
+  }
 
   func workloadsChanged() { runner?.wake() }
 
@@ -101,7 +108,10 @@ final class HostCluster: TrafficCluster, SimulatedPlatform {
 
   private func report(_ wanted: HostPlanner.Plan) -> Controller.Input {
     let inKernel = Dictionary(uniqueKeysWithValues: loaded.map { ($0.slice, $0) })
-    return .configured(wanted.report(HostPlanner.Outcome(loaded: inKernel)))
+    var outcome = HostPlanner.Outcome(loaded: inKernel)
+    prober.follow(rules[0])
+    outcome.probes = wanted.probes.report(prober.results)
+    return .configured(wanted.report(outcome))
   }
 
   private func runGateway(_ gateway: GatewayState, clusterSet: Digest) {

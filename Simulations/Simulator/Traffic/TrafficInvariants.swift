@@ -13,6 +13,8 @@ final class TrafficInvariants: Observer {
   private unowned let rehearsal: TrafficRehearsal
   /// The last changeset that each peer's process has reported in force, keyed by machine.
   private var inForce: [Int: Digest] = [:]
+  /// When clients last had each address while its Pod terminated.
+  private var ended: [IPAddress: Instant] = [:]
 
   init(_ rehearsal: TrafficRehearsal) { self.rehearsal = rehearsal }
 
@@ -69,12 +71,26 @@ final class TrafficInvariants: Observer {
       clients.measureLag()
       for service in TrafficPlan.Service.allCases
       where rehearsal.expectations.mustSucceed(service, from: index, now: now) {
-        guard let reason = clients.failure(calling: service, among: rehearsal.clusters) else {
-          continue
+        let reason = clients.failure(calling: service, among: rehearsal.clusters) { address in
+          address.map { isLastResort($0, for: index) } ?? false
         }
+        guard let reason else { continue }
         violate("18: a request of c\(index + 1) for \(service) fails: \(reason)")
       }
     }
+  }
+
+  /// A terminating Pod comes before an endpoint that fails its probes, and it exits before its kubelet reports that.
+  private func isLastResort(_ address: IPAddress, for client: Int) -> Bool {
+    let clusters = rehearsal.clusters
+    guard clusters.contains(where: { $0.workloads.wrongProbes != nil }) else { return false }
+    if let server = clusters.first(where: { $0.server(of: address) != nil }) {
+      let target = server.server(of: address)?.target ?? address
+      if let pod = server.workloads.pod(at: target), pod.isTerminating { ended[address] = now }
+    } else if clusters[client].workloads.pod(at: address)?.isTerminating == true {
+      ended[address] = now
+    }
+    return ended[address].map { now < $0 + rehearsal.plan.grace } ?? false
   }
 
   /// 21: a cluster without peers draws no request that another cluster could serve, and keeps all other requests.

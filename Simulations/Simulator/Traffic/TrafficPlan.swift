@@ -62,6 +62,7 @@ public struct TrafficPlan: Sendable {
     case usurp(Int)
     case switchSelector(Int, Service)
     case addService(Int)
+    case misleadProbes(Int, WrongProbes)
     // Faults.
     /// The user deletes the Service that has a twin, and creates it again.
     case recreate(Int, after: Duration, withExport: Bool)
@@ -98,6 +99,7 @@ public struct TrafficPlan: Sendable {
         case .switchSelector(let index, let service):
           "c\(index + 1) selects other Pods for \(service)"
         case .addService(let index): "c\(index + 1) creates a further Service"
+        case .misleadProbes(let index, let wrong): "the probes of c\(index + 1) \(wrong)"
         case .recreate(let index, let gap, let withExport):
           "c\(index + 1) deletes the twins\(withExport ? " and its exports" : "") for \(gap)"
         case .restore(let index, let gap):
@@ -180,6 +182,7 @@ extension TrafficPlan {
             action: Self.handover(in: index, hasFaults: faults > 0, &rng)))
       }
     }
+    addWrongProbes()
     steps.sort { $0.at < $1.at }
   }
 

@@ -77,6 +77,7 @@ public final class TrafficRehearsal {
         perform(step.action)
       }
     }
+    var swings = SwingRule(plan)
     let lastStep = Instant.zero + (plan.steps.last?.at ?? TrafficPlan.sliceCreation)
     // A rollout of three Pods takes up to 10 s, and then its last old Pod terminates.
     let end = lastStep + .seconds(12) + plan.grace
@@ -86,6 +87,7 @@ public final class TrafficRehearsal {
       simulation.run(for: Self.requestInterval)
       invariants.checkRequests()
       for rule in twinRules { rule.check() }
+      if let swing = swings?.check(clients) { invariants.violate("35: \(swing)") }
     }
     if invariants.violations.isEmpty { invariants.checkEnd() }
     if invariants.violations.isEmpty, let index = plan.abandoned { abandon(index) }
@@ -170,6 +172,9 @@ public final class TrafficRehearsal {
     case .switchSelector(let index, let service):
       clusters[index].workloads.switchSelector(of: service)
     case .addService(let index): kubernetes(index)?.application.addService()
+    case .misleadProbes(let index, let wrong):
+      clusters[index].workloads.wrongProbes = (wrong, simulation.now)
+      lastReturn = max(lastReturn, simulation.now + wrong.length)
     case .recreate(let index, let gap, let withExport):
       guard let application = kubernetes(index)?.application else { return }
       application.recreate(after: gap, withExport: withExport)

@@ -40,6 +40,8 @@ final class Workloads {
   /// Called after a Pod or the export of a service has changed.
   var onChange: (TrafficPlan.Service) -> Void = { _ in }
   let transport: TransportProtocol
+  /// The fault of the cluster's probes, and its start.
+  var wrongProbes: (fault: TrafficPlan.WrongProbes, since: Instant)?
   /// True while the namespace is deleted. Its Pods end at once.
   var isSuspended = false {
     didSet {
@@ -71,6 +73,11 @@ final class Workloads {
   }
 
   func pod(at address: IPAddress) -> Pod? { pods.first { $0.address == address } }
+
+  func answersProbe(at address: IPAddress) -> Bool {
+    if let (fault, since) = wrongProbes, fault.isWrong(after: site.now - since) { return false }
+    return pod(at: address).map { $0.isServing && !$0.hasExited && !$0.hasCrashed } ?? false
+  }
 
   /// Returns true if the service is exported and has a ready Pod.
   func offers(_ service: TrafficPlan.Service) -> Bool {

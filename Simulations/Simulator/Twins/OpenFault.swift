@@ -6,10 +6,8 @@ public enum OpenFault: String, CaseIterable, Sendable {
   case staleLocalList = "stale-local-list"
   /// With `span=true`, kube-proxy uses borrowed endpoints before the node has its rules for them, or after it dropped those.
   case spanOutOfStep = "span-out-of-step"
-  /// Without a leader or an API server, nodes keep to remote endpoints that no longer answer.
-  case noFailoverOnNodes = "no-failover-on-nodes"
-  /// A dead Pod of another cluster gets connections until its kubelet reports it.
-  case unprobedEndpoint = "unprobed-endpoint"
+  /// Without a leader or an API server, nodes keep to remote Pods that have gone from a cluster that answers.
+  case staleRemoteList = "stale-remote-list"
   /// A cluster that is heard again gets connections for its old endpoints, if no demotion lasts until its present ones arrive.
   case staleAfterSilence = "stale-after-silence"
   /// Clients outside the slice meet borrowed endpoints beside the first ready Pod, until the leader has reacted.

@@ -35,6 +35,7 @@ final class TwinRule {
   }
 
   func check() {
+    for node in cluster.nodes { node.hearGateways() }
     verdicts.observe()
     if let name = cluster.application.lostService {
       rehearsal.invariants.violate("29: \(cluster.site.name) has lost its Service \(name)")
@@ -111,8 +112,20 @@ final class TwinRule {
       diverted = isMember ? diversion.targets : diversion.local
       if !diverted.isEmpty, !isMember || diversion.permille == 1_000 { proxied = [] }
     }
-    return diverted.map { Route(client: client, node: node, address: $0, isDiverted: true) }
+    let chosen =
+      diverted.map { Route(client: client, node: node, address: $0, isDiverted: true) }
       + proxied.map { Route(client: client, node: node, address: $0, isDiverted: false) }
+    return client == .member ? chosen.flatMap(failedOver) : chosen
+  }
+
+  private func failedOver(_ route: Route) -> [Route] {
+    let targets = cluster.nodes[route.node].fallback(
+      for: route.address, cluster.workloads.transport)
+    return targets?.map {
+      Route(
+        client: route.client, node: route.node, address: cluster.server(of: $0)?.target ?? $0,
+        isDiverted: true)
+    } ?? [route]
   }
 
   private func failure(_ route: Route) -> String? {

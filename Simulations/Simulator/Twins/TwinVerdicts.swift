@@ -1,5 +1,6 @@
 internal import Base
 internal import Slices
+internal import Tunnel
 
 /// Judges the differences between a Service and its twin in one cluster, by what has happened in the simulated world.
 struct TwinVerdicts {
@@ -13,6 +14,8 @@ struct TwinVerdicts {
   private static let proxyLag: Duration = .seconds(3)
   /// From a change anywhere until all nodes follow: 2 s to notice it, and two rounds of a slow agent.
   private static let nodeLag: Duration = .seconds(6)
+  /// `docs/health.md`: three probes in a row fail within this time.
+  private static let probeLag: Duration = .seconds(2)
   /// `docs/traffic.md`: borrowed endpoints stay for up to 40 s after a recovery.
   private static let hysteresis: Duration = .seconds(40)
   /// `docs/traffic.md`: a cluster that is not heard comes last after 15 s, and gossip takes 3 s to miss it.
@@ -23,8 +26,8 @@ struct TwinVerdicts {
   private let twins: TrafficPlan.Twins
   /// The cluster that last served each slice address.
   private var servers: [IPAddress: Int] = [:]
-  /// When each slice address last led to a dead Pod that its kubelet called serving.
-  private var lastUnreported: [IPAddress: Instant] = [:]
+  /// The last period in which each slice address led to a dead Pod that its kubelet called serving.
+  private var unreported: [IPAddress: ClosedRange<Instant>] = [:]
   /// When each local address last belonged to a Pod that its kubelet called serving.
   private var lastServing: [IPAddress: Instant] = [:]
   private var hasReadyPod = true
@@ -56,7 +59,8 @@ struct TwinVerdicts {
         if let pod = other.workloads.pod(at: target), pod.isServing,
           pod.hasCrashed || (pod.hasExited && isLastResort)
         {
-          lastUnreported[address] = now
+          let known = unreported[address].flatMap { now < $0.upperBound + .seconds(1) ? $0 : nil }
+          unreported[address] = (known?.lowerBound ?? now)...now
         }
       }
     }
@@ -142,8 +146,10 @@ struct TwinVerdicts {
     if let start = outage([.gateways], in: [home, remote]), now < start + Self.nodeLag {
       return .allowed
     }
-    if let last = lastUnreported[route.address], now < last + Self.nodeLag {
-      return last == now ? .open(.unprobedEndpoint) : .allowed
+    if let period = unreported[route.address],
+      now < min(period.lowerBound + Self.probeLag, period.upperBound) + Self.nodeLag
+    {
+      return .allowed
     }
     // A cluster that cannot report its changes loses the requests for Pods that have gone.
     if outage([.apiServer, .agent, .service], in: [remote]) != nil { return .allowed }
@@ -158,7 +164,15 @@ struct TwinVerdicts {
     if isOutOfStep(route) { return .open(.spanOutOfStep) }
     // `docs/nodes.md`: diversions outlive their agent by the time of their lease.
     if route.isDiverted, route.node == 0, outage([.agent]) != nil { return .allowed }
-    return outage([.peers, .apiServer]) == nil ? .violation : .open(.noFailoverOnNodes)
+    guard let since = outage([.peers, .apiServer]) else { return .violation }
+    // Nodes leave a silent cluster by themselves, for the Pods that the last leader has exported.
+    let answering = cluster.site.tunnels.answering(from: cluster.site.name).map(\.cluster)
+    let isSilent =
+      !answering.contains(rehearsal.clusters[remote].site.name)
+      && outage([.gateways], in: [remote], lag: .zero) != nil && outage([.agent]) == nil
+    let hadAlternative =
+      cluster.workloads[twins.service].isExported && lastArrival + Self.nodeLag < since
+    return isSilent && hadAlternative ? .violation : .open(.staleRemoteList)
   }
 
   /// Returns the time since which one of these parts has been out; `nil` if all work.

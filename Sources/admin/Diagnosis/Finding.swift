@@ -108,7 +108,14 @@ extension [Finding] {
     ]
     let hidden = Set(
       compactMap { FindingCode(rawValue: $0.code).flatMap { consequences[$0]?.rawValue } })
-    return filter { !hidden.contains($0.code) }
+    // A connection's error, or what stops all packets, says more than a probe.
+    let closed = Set(filter { $0.code == FindingCode.endpointUnreachable.rawValue }.map(\.object))
+    let isStopped = contains { FindingCode(rawValue: $0.code)?.stopsForwarding == true }
+    let probes = [FindingCode.probeFailing, .probeNeverAnswered].map(\.rawValue)
+    return filter {
+      !hidden.contains($0.code)
+        && !(probes.contains($0.code) && (isStopped || closed.contains($0.object)))
+    }
   }
 
   /// The first 16 findings of each code, so that a thousand broken services hide no other problem. Of long findings

@@ -47,6 +47,8 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case endpointOverlap = "EndpointOverlap"
   case noReadyEndpoints = "NoReadyEndpoints"
   case endpointUnreachable = "EndpointUnreachable"
+  case probeFailing = "ProbeFailing"
+  case probeNeverAnswered = "ProbeNeverAnswered"
   case exportUnreachable = "ExportUnreachable"
   case noRouteBack = "NoRouteBack"
   case servicesFileInvalid = "ServicesFileInvalid"
@@ -55,6 +57,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
 
   // Standalone hosts.
   case capabilityMissing = "CapabilityMissing"
+  case probesUnavailable = "ProbesUnavailable"
   case addressMissing = "AddressMissing"
   case packetRulesMissing = "PacketRulesMissing"
   case forwardingOff = "ForwardingOff"
@@ -101,7 +104,8 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .peersOnOneNode,
       .gatewaysOnOneNode, .standbyDNSDown, .stateNotSaved, .spreadShort, .spreadLimited,
       .olderSigner, .signerExpired, .quotaNearlyFull, .labelNotInGit, .reverseZoneMissing,
-      .sliceMissing, .sliceStalled, .annotationIgnored, .nameAmbiguous, .limitReached:
+      .sliceMissing, .sliceStalled, .annotationIgnored, .nameAmbiguous, .limitReached,
+      .probeFailing, .probeNeverAnswered, .probesUnavailable:
       .warning
     default: .error
     }
@@ -140,7 +144,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
     [
       .namespaceNotInSlice, .exportRefused, .exportConflict, .noReadyEndpoints,
       .endpointOverlap, .endpointUnreachable, .servicesFileInvalid, .objectRefused, .sliceStalled,
-      .annotationIgnored, .nameAmbiguous, .limitReached,
+      .annotationIgnored, .nameAmbiguous, .limitReached, .probeFailing, .probeNeverAnswered,
     ].contains(self)
   }
 }

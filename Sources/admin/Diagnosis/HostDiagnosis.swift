@@ -17,6 +17,8 @@ public struct HostDiagnosis: Sendable {
   public var mayAdministerNetwork = true
   /// Errors in the services file.
   public var fileProblems: [String] = []
+  /// The reason why the peer cannot probe ports.
+  public var probeProblem: String?
   public var packetRules = PacketRules.loaded
   /// The chains that drop all forwarded packets of `guests`.
   public var droppingChains: [FirewallChain] = []
@@ -84,7 +86,8 @@ public struct HostDiagnosis: Sendable {
       Finding(
         .endpointUnreachable, "service/\(service.service)", detail, slice: service.export?.slice)
     }
-    return firewall + routeConflicts + devices + resolver + endpoints + file
+    let probes = probeProblem.map { [Finding(.probesUnavailable, "process/starlingd", $0)] } ?? []
+    return firewall + routeConflicts + devices + resolver + endpoints + probes + file
   }
 
   private var firewall: [Finding] {

@@ -104,6 +104,9 @@ public enum SliceDiagnosis {
       for problem in slice.problems where problem.reason == .endpointOverlap {
         out.append(Finding(.endpointOverlap, problem.path, problem.message, slice: slice.name))
       }
+      for export in slice.exports where export.cluster == cluster {
+        out += ProbeDiagnosis(export: export).findings(in: slice.name)
+      }
       for service in slice.services
       where service.export(of: cluster) != nil && !unplaced.contains(service.service)
         && !service.exports.contains(where: { $0.endpoints.contains(where: \.ready) })

@@ -88,6 +88,9 @@ public struct NFTable: Hashable, Sendable {
     for case .count(let counter) in chains.flatMap(\.rules).joined() {
       steps.append((.newObject, { Self.describe(counter: counter, in: &$0) }))
     }
+    for case .forgetUnanswered(let seconds) in chains.flatMap(\.rules).joined() {
+      steps.append((.newObject, { Self.describe(timeout: seconds, in: &$0) }))
+    }
     for chain in chains { steps.append((.newChain, { Self.describe(chain, in: &$0) })) }
     return steps + chains.flatMap(Self.rules(of:))
   }
@@ -142,6 +145,18 @@ public struct NFTable: Hashable, Sendable {
     message.attribute(2, text: counter)
     message.attribute(3, bigEndian: NFMessage.counterType)
     message.list(4) { _ in }
+  }
+
+  /// `NFTA_CT_TIMEOUT_...`: the family `inet`, TCP, and `CTA_TIMEOUT_TCP_SYN_SENT`. The other states get the network
+  /// namespace's present settings (`tcp_timeout_nlattr_to_obj`).
+  private static func describe(timeout seconds: UInt32, in message: inout NetlinkMessage) {
+    message.attribute(2, text: NFMessage.timeoutName)
+    message.attribute(3, bigEndian: NFMessage.timeoutType)
+    message.list(4) { data in
+      data.attribute(1, [0, 1])
+      data.attribute(2, [6])
+      data.list(3) { $0.attribute(1, bigEndian: seconds) }
+    }
   }
 
   private static func describe(_ chain: Chain, in message: inout NetlinkMessage) {
@@ -256,6 +271,9 @@ enum NFMessage: UInt16 {
   private static let subsystem: UInt16 = 10
   /// `NFT_OBJECT_COUNTER`.
   static let counterType: UInt32 = 1
+  /// `NFT_OBJECT_CT_TIMEOUT`.
+  static let timeoutType: UInt32 = 7
+  static let timeoutName = "unanswered"
 
   static var batchBegin: [UInt8] { header(16, flags: 0, family: 0, resource: subsystem).bytes }
   static var batchEnd: [UInt8] { header(17, flags: 0, family: 0, resource: subsystem).bytes }

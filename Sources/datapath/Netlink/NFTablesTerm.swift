@@ -48,6 +48,10 @@ public enum NFTerm: Hashable, Sendable {
   case isTranslated
   /// `counter name NAME`
   case count(String)
+  /// `ct timeout set NAME`, for an object with the policy `syn_sent: SECONDS`. A table can have it in one rule.
+  case forgetUnanswered(seconds: UInt32)
+  /// `ip ttl set 255`, or `ip6 hoplimit`
+  case raiseHopLimit(IPAddress.Family)
   /// `snat ip to ADDRESS`, or `ip6`
   case source(IPAddress)
   /// `meta nfproto ipv4 snat ip to ip saddr`, or the same for IPv6
@@ -59,6 +63,10 @@ public enum NFTerm: Hashable, Sendable {
   case goTo(String)
   /// `jump CHAIN`
   case jump(String)
+  /// `return`
+  case back
+  /// `reject with tcp reset` after the `transport` of TCP, and otherwise `reject`. Not in the hook `postrouting`.
+  case refuse(withReset: Bool)
   case accept
   case drop
 
@@ -118,6 +126,13 @@ public enum NFTerm: Hashable, Sendable {
       message.compare([0, 0, 0, 0], isEqual: false)
     case .count(let name):
       message.expression("objref", [1: NFMessage.counterType]) { $0.attribute(2, text: name) }
+    case .forgetUnanswered:
+      message.expression("objref", [1: NFMessage.timeoutType]) {
+        $0.attribute(2, text: NFMessage.timeoutName)
+      }
+    case .raiseHopLimit(let family):
+      message.match(.family, [family.netfilter])
+      message.raiseHopLimit(family)
     case .source(let address):
       message.expression("immediate", [1: NetlinkMessage.register]) { $0.value(2, address.bytes) }
       message.translateSource(address.family)
@@ -134,13 +149,13 @@ public enum NFTerm: Hashable, Sendable {
     // `NFT_GOTO` and `NFT_JUMP`.
     case .goTo(let chain): message.verdict(-4, chain: chain)
     case .jump(let chain): message.verdict(-3, chain: chain)
-    case .accept, .drop:
-      // `NF_ACCEPT` or `NF_DROP` into the register of the verdict.
-      message.expression("immediate", [1: 0]) { data in
-        data.list(2) { value in
-          value.list(2) { $0.attribute(1, bigEndian: self == .accept ? 1 : 0) }
-        }
-      }
+    case .refuse(let withReset):
+      // `NFT_REJECT_TCP_RST`, or `NFT_REJECT_ICMPX_UNREACH` with `NFT_REJECT_ICMPX_PORT_UNREACH`.
+      message.expression("reject", [1: withReset ? 1 : 2]) { $0.attribute(2, [withReset ? 0 : 1]) }
+    // `NFT_RETURN`, `NF_ACCEPT` and `NF_DROP`.
+    case .back: message.verdict(-5)
+    case .accept: message.verdict(1)
+    case .drop: message.verdict(0)
     }
   }
 
@@ -219,12 +234,12 @@ extension NetlinkMessage {
   }
 
   /// Register 0 is that of the verdict.
-  fileprivate mutating func verdict(_ code: Int32, chain: String) {
+  fileprivate mutating func verdict(_ code: Int32, chain: String? = nil) {
     expression("immediate", [1: 0]) { data in
       data.list(2) { value in
         value.list(2) {
           $0.attribute(1, bigEndian: UInt32(bitPattern: code))
-          $0.attribute(2, text: chain)
+          if let chain { $0.attribute(2, text: chain) }
         }
       }
     }
@@ -245,6 +260,20 @@ extension NetlinkMessage {
       $0.value(4, bytes)
       $0.value(5, bytes.map { _ in 0 })
     }
+  }
+
+  /// With IPv4 it writes two bytes, for the header's checksum, and so keeps the protocol's.
+  fileprivate mutating func raiseHopLimit(_ family: IPAddress.Family) {
+    guard family == .v4 else {
+      expression("immediate", [1: Self.register]) { $0.value(2, [255]) }
+      return expression("payload", [2: 1, 3: 7, 4: 1, 5: Self.register])
+    }
+    expression("payload", [1: Self.register, 2: 1, 3: 8, 4: 2])
+    expression("bitwise", [1: Self.register, 2: Self.register, 3: 2]) {
+      $0.value(4, [0, 255])
+      $0.value(5, [255, 0])
+    }
+    expression("payload", [2: 1, 3: 8, 4: 2, 5: Self.register, 6: 1, 7: 10])
   }
 
   fileprivate mutating func translateSource(_ family: IPAddress.Family) {

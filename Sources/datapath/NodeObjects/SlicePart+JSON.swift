@@ -16,6 +16,9 @@ extension SlicePart {
       "chunk": chunk.map(JSON.text), "access": access?.json,
       "imports": imports.map { .array($0.map(\.json)) },
       "diversions": JSON.array(diversions.map(\.json)).unlessEmpty,
+      "fallbacks": JSON.array(fallbacks.map(\.json)).unlessEmpty,
+      "doors": JSON.array(doors.map(\.json)).unlessEmpty,
+      "expectsSources": expectsSources ? true : nil,
       "revision": revision.map(JSON.string), "rules": rules.map(JSON.string),
     ])
   }
@@ -45,6 +48,10 @@ extension SlicePart {
     access = json["access"].map(AccessFilter.init)
     imports = json["imports"] == nil ? nil : try json.list("imports", Import.init)
     diversions = try json.list("diversions", NodeDiversion.init)
+    fallbacks = try json.list("fallbacks", NodeFallback.init)
+    (doors, expectsSources) = (
+      try json.list("doors", NodeDoor.init), json["expectsSources"] == true
+    )
     (revision, rules) = (json["revision"]?.string, json["rules"]?.string)
   }
 
@@ -103,6 +110,7 @@ extension SlicePart.Endpoint {
       "ports": .array(ports.map(\.json)), "pod": pod.isEmpty ? nil : .string(pod),
       "outside": isOutside ? true : nil, "hostname": hostname.isEmpty ? nil : .string(hostname),
       "source": isSource ? true : nil, "peers": JSON.list(peers).unlessEmpty,
+      "unprobed": isProbed ? nil : true,
     ])
   }
 
@@ -115,6 +123,7 @@ extension SlicePart.Endpoint {
     (hostname, pod) = (json["hostname"]?.string ?? "", json["pod"]?.string ?? "")
     (isOutside, isSource) = (json["outside"] == true, json["source"] == true)
     peers = try json.parsedList("peers") { IPAddress($0) }
+    isProbed = json["unprobed"] != true
   }
 }
 

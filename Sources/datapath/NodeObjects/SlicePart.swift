@@ -20,6 +20,8 @@ public struct SlicePart: Hashable, Sendable {
     public var isSource = false
     /// See `MemberSource.peers`.
     public var peers: [IPAddress] = []
+    /// False if the slice's `traffic.skipProbes` selects the service.
+    public var isProbed = true
 
     public init(address: IPAddress, target: IPAddress, ports: [ServicePort]) {
       self.address = address
@@ -81,6 +83,11 @@ public struct SlicePart: Hashable, Sendable {
   /// The ports at which a gateway takes the calls of Pods; `nil` unless it translates.
   public var imports: [Import]?
   public var diversions: [NodeDiversion] = []
+  /// Only a document has them.
+  public var fallbacks: [NodeFallback] = []
+  public var doors: [NodeDoor] = []
+  /// True if a Pod of the slice on this node may send from an address that `sources` lacks so far. Closed doors wait then.
+  public var expectsSources = false
   /// The `TableShard.revision` that this part of a NodeNetwork goes with.
   public var revision: String?
   /// The name of the `TableRules` that complete `access` in a NodeNetwork.

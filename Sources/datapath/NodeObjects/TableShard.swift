@@ -14,6 +14,8 @@ public struct TableShard: Hashable, Sendable {
   /// The endpoints that access filters have to know.
   public var remotes: [RemoteEndpoint] = []
   public var diversions: [NodeDiversion] = []
+  public var fallbacks: [NodeFallback] = []
+  public var doors: [NodeDoor] = []
 
   /// All numbers are below this one.
   public static let numberLimit = 1 << 24
@@ -33,6 +35,8 @@ public struct TableShard: Hashable, Sendable {
       "nodes": JSON.array(nodes.map(\.json)).unlessEmpty,
       "remotes": JSON.array(remotes.map(\.json)).unlessEmpty,
       "diversions": JSON.array(diversions.map(\.json)).unlessEmpty,
+      "fallbacks": JSON.array(fallbacks.map(\.json)).unlessEmpty,
+      "doors": JSON.array(doors.map(\.json)).unlessEmpty,
     ])
   }
 
@@ -46,6 +50,8 @@ public struct TableShard: Hashable, Sendable {
     nodes = try json.list("nodes", Neighbour.init)
     remotes = try json.list("remotes", RemoteEndpoint.read)
     diversions = try json.list("diversions", NodeDiversion.init)
+    fallbacks = try json.list("fallbacks", NodeFallback.init)
+    doors = try json.list("doors", NodeDoor.init)
   }
 }
 

@@ -32,6 +32,8 @@ public struct HostPlanner: Sendable {
     /// The reason why the host's routes and settings are not as needed.
     public var hostFailure: String?
     public var gateways = GatewayOutcome()
+    /// See `HostProbes.report`.
+    public var probes: [ServiceName: [IPAddress: EndpointProbes]] = [:]
 
     public init(loaded: [String: NodeSlice]) { self.loaded = loaded }
   }
@@ -62,6 +64,7 @@ public struct HostPlanner: Sendable {
     public var refusals: [String: String]
     /// The endpoints of all slices, including the refused slices.
     fileprivate var endpoints: [ExportedEndpoint]
+    public var probes = HostProbes()
 
     /// Returns the answer to `Controller.Effect.configure`.
     public func report(_ outcome: Outcome) -> DataPathReport {
@@ -77,6 +80,7 @@ public struct HostPlanner: Sendable {
       }
       report.failures = refusals.merging(unrouted) { $1 }.merging(unfiltered) { "\($0); \($1)" }
       report.unserved = unserved(by: outcome.loaded)
+      report.probes = outcome.probes
       report.isLagging = gateways.lagging > 0
       report.nextRenewal = gateways.lacksCertificate ? nil : gateways.nextRenewal
       if outcome.hasLoadFailed || outcome.hostFailure != nil || gateways.lacksCertificate
@@ -172,7 +176,8 @@ public struct HostPlanner: Sendable {
       last = (inputs, kept)
       return kept
     }
-    let new = wholePlan(plan)
+    var new = wholePlan(plan)
+    new.probes = HostProbes(new.rules, services, plan.view)
     // The peers of members follow other clusters' endpoints, which `Inputs` lacks.
     let isLocal = new.rules.allSatisfy { $0.members.allSatisfy(\.peers.isEmpty) }
     last = isSettled && isLocal ? (inputs, new) : nil

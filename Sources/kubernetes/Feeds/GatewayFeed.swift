@@ -64,12 +64,16 @@ public struct GatewayFeed: Service, Sendable {
     let (changes, changed) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     let watch = ClusterWatch(transport, logger: logger) { _, _ in changed.yield() }
     await watch.start([.secret(subject.secret, in: namespace, keeps: GatewayWorkloads.secretKeeps)])
-    let reports = Task {
+    let (looks, looked) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+    // The nodes learn of dead tunnels while a report waits for the API server.
+    let readings = Task {
       while !Task.isCancelled {
         await reporter.look()
+        looked.yield()
         try? await Task.sleep(for: Self.look)
       }
     }
+    let reports = Task { for await _ in looks { await reporter.tell(SystemClock.now) } }
     var complaint = ""
     var first: Instant?
     for await _ in changes.cancelOnGracefulShutdown() {
@@ -98,7 +102,9 @@ public struct GatewayFeed: Service, Sendable {
         }
       }
     }
+    readings.cancel()
     reports.cancel()
+    _ = await readings.result
     _ = await reports.result
     await reporter.end()
     await watch.stop()

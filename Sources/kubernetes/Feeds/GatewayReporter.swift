@@ -24,6 +24,10 @@ actor GatewayReporter {
   private var subject: GatewayPlanFile?
   private var counts: [String: Counts] = [:]
   private var complaint = ""
+  private var agentStamp: FileStamp?
+  private var lostNodes: [String: [IPAddress]] = [:]
+  /// What the agent was told last, and when.
+  private var answering: (ranges: [String: Set<IPPrefix>], at: Instant)?
 
   private struct Told {
     var urgent: [String] = []
@@ -52,11 +56,12 @@ actor GatewayReporter {
     self.logger = logger
   }
 
-  func look() async {
+  func look() {
     readPlan()
     guard subject != nil else { return }
-    readStatus()
-    await tell(SystemClock.now)
+    let isNew = readStatus()
+    readLostNodes()
+    tellAgent(isNew: isNew)
   }
 
   /// The Pod ends: its tunnels do as well.
@@ -92,21 +97,21 @@ actor GatewayReporter {
     }
   }
 
-  private func readStatus() {
+  /// Returns true if the tunnels may have changed.
+  private func readStatus() -> Bool {
     let path = GatewayStatusFile.path(forPlan: plan)
     guard let date = Self.date(path), abs(date.timeIntervalSinceNow) < PlannedGateway.silence else {
-      statusDate = nil
       for slice in known.keys {
         known[slice]?.isSilent = true
         silence(slice)
       }
-      return
+      return statusDate.take() != nil
     }
-    guard date != statusDate else { return }
+    guard date != statusDate else { return false }
     statusDate = date
     guard let content = try? Files.read(path, limit: GatewayStatusFile.limit),
       let (status, failures) = try? GatewayStatusFile.read(content.bytes)
-    else { return }
+    else { return false }
     let now = SystemClock.now.instant
     // Tunnels that no node can use are useless.
     let agent = NodeStatus.read(forDocument: document) ?? NodeStatus()
@@ -125,6 +130,33 @@ actor GatewayReporter {
       known[slice]?.tunnels = (tunnels[slice] ?? []).map { measured($0, now) }
         .sorted { ($0.remote, $0.replica) < ($1.remote, $1.replica) }
     }
+    return true
+  }
+
+  private func readLostNodes() {
+    let stamp = FileStamp(NodeStatus.path(forDocument: document))
+    if exchange(&agentStamp, with: stamp) != stamp || !lostNodes.isEmpty {
+      lostNodes = NodeStatus.read(forDocument: document)?.lostNodes ?? [:]
+    }
+    for slice in known.keys { known[slice]?.lostNodes = lostNodes[slice] ?? [] }
+  }
+
+  /// Writes the `AnsweringFile`.
+  private func tellAgent(isNew: Bool) {
+    let now = SystemClock.instant
+    let isDue = answering.map { now - $0.at >= AnsweringFile.interval } ?? true
+    guard isNew || isDue else { return }
+    let reachable = known.mapValues(\.reachable)
+    var ranges = known.mapValues { _ in Set<IPPrefix>() }
+    for peer in subject?.plan.peers ?? []
+    where reachable[peer.slice]?.contains(peer.cluster) == true {
+      ranges[peer.slice]?.formUnion(peer.remoteBlocks)
+    }
+    guard isDue || ranges != answering?.ranges else { return }
+    // Without the file, nodes leave failover to the peers.
+    try? Files.replace(
+      AnsweringFile.path(forDocument: document), with: AnsweringFile.json(ranges).bytes)
+    answering = (ranges, now)
   }
 
   /// Whether the agent beside the gateway has applied its document, if it has any.
@@ -171,7 +203,7 @@ actor GatewayReporter {
 
   // MARK: Telling
 
-  private func tell(_ now: Now) async {
+  func tell(_ now: Now) async {
     for slice in known.keys.sorted() {
       guard var report = known[slice] else { continue }
       let last = told[slice] ?? Told()
@@ -181,7 +213,13 @@ actor GatewayReporter {
         ? .zero : !isNew ? TunnelReports.interval : last.isTaken ? Self.pause : Self.retry
       guard now.instant - last.tried >= wait else { continue }
       report.reported = CivilDate.rfc3339(now.wallMilliseconds)
-      let problem = await write(report, now)
+      var problem = await write(report, now)
+      if problem != nil, !report.lostNodes.isEmpty {
+        // An earlier CRD refuses that field, and the tunnels still have to be reported.
+        var plain = report
+        plain.lostNodes = []
+        if await write(plain, now) == nil { problem = nil }
+      }
       told[slice] = Told(
         urgent: problem == nil ? report.urgent : last.urgent, tried: SystemClock.now.instant,
         isTaken: problem == nil)

@@ -3,6 +3,8 @@ internal import Kubernetes
 internal import KubernetesIO
 internal import Nodes
 internal import Operator
+internal import POSIX
+internal import Slices
 
 /// Writes to the status of a NodeNetwork which generation the agent has applied, and which slices it has left out.
 /// `apply --wait` waits for that.
@@ -18,11 +20,15 @@ actor NodeAcknowledger {
   private var pending: [(generation: Int64, digest: String)] = []
 
   private var readsTables = false
+  /// The agent's status and its probes, with the stamp of their file.
+  private var agent: (stamp: FileStamp, status: NodeStatus, probes: JSON?)?
   /// The wait between two looks at the agent while no generation is pending.
   private var rest: Task<Void, Never>?
 
   private static let interval: Duration = .milliseconds(100)
   private static let idleInterval: Duration = .seconds(2)
+  /// The same while the agent probes ports. Such a look reads the agent's file only if it is new.
+  private static let probeInterval: Duration = .milliseconds(500)
   /// After a write: the peers and the gateways receive it.
   private static let pause: Duration = .milliseconds(400)
 
@@ -53,7 +59,8 @@ actor NodeAcknowledger {
   func run() async {
     while !Task.isCancelled {
       if pending.isEmpty {
-        let rest = Task { _ = try? await Task.sleep(for: Self.idleInterval) }
+        let time = agent?.probes == nil ? Self.idleInterval : Self.probeInterval
+        let rest = Task { _ = try? await Task.sleep(for: time) }
         self.rest = rest
         await withTaskCancellationHandler {
           await rest.value
@@ -78,16 +85,35 @@ actor NodeAcknowledger {
 
   /// The agent's state, if it differs from what the NodeNetwork says.
   private func news() -> NodeAcknowledgement? {
-    guard let written, let status = NodeStatus.read(forDocument: document) else { return nil }
+    guard let written else { return nil }
+    guard let (status, probes) = readAgent() else {
+      // The probes of an agent that is gone say nothing.
+      var without = written
+      without.probes = nil
+      return without == written ? nil : without
+    }
     let applied = pending.last { $0.digest == status.document }?.generation ?? written.generation
     // Changes have to wait for an agent that fails on its first document too. A feed without tables has to ask for copies.
     guard applied != nil || !status.problem.isEmpty || !readsTables else { return nil }
     var now = NodeAcknowledgement(
       generation: applied ?? 0, unserved: status.unserved, readsTables: readsTables)
+    now.probes = probes
     if !status.problem.isEmpty, let newest = pending.last, newest.digest != status.document {
       for slice in slices { now.unserved[slice] = status.problem }
     }
     return now == written ? nil : now
+  }
+
+  private func readAgent() -> (NodeStatus, JSON?)? {
+    guard let stamp = FileStamp(NodeStatus.path(forDocument: document)),
+      abs(Int(stamp.age)) < NodeStatus.silenceSeconds
+    else { return nil }
+    if agent?.stamp != stamp {
+      agent = NodeStatus.read(forDocument: document).map {
+        (stamp, $0, $0.probes.outcomes.isEmpty ? nil : $0.probes.json)
+      }
+    }
+    return agent.map { ($0.status, $0.probes) }
   }
 
   private func write(_ acknowledgement: NodeAcknowledgement) async -> Bool {

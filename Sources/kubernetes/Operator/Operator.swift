@@ -160,6 +160,7 @@ public struct Operator: Sendable {
   ) -> LocalCluster {
     var local = LocalCluster()
     local.clients = .all
+    local.heedsOwnProbes = false
     local.routesSliceAddresses = configuration.dataPath.routesSliceAddresses
     local.isLeader = leadership.isLeader
     local.deployments = [:]
@@ -261,7 +262,8 @@ public struct Operator: Sendable {
       refusals: plan.refusals.compactMapValues(\.first?.reason), now: now.wall)
     let networks = nodes.plan(
       plan, objects, changed: changed, services: services, outdated: facts.consenting,
-      now: now.instant)
+      lostNodes: gateways.lostNodes(now: now.instant), now: now.instant)
+    report.probes = nodes.probes.endpoints
     report.addressUse = nodes.addressUse
     // The CRD of NodeTables came with the fields for further blocks, which an earlier CRD prunes.
     report.hasOutdatedNodes = nodes.hasOlderAgents || !objects.isServed(.nodeTables)

@@ -3,7 +3,7 @@ import NetlinkIO
 import Nodes
 internal import POSIX
 
-/// Keeps the table of `HostRules` in the node's own network, where the agent runs no `nft`.
+/// Keeps a table such as that of `HostRules` in the node's own network, where the agent runs no `nft`.
 struct HostTable {
   /// True if another program has changed nftables since the last comparison.
   var isDoubted = true

@@ -13,6 +13,7 @@ struct InnerRules {
   /// `nil` if the kernel may have anything: an earlier process may have left filters.
   private var access: AccessScript?
   private var sessions: NFTable?
+  private var failover: NodeFailover?
   /// The last listing, with the counts of refusals that it has.
   private var counted: (counts: AccessCounts, refusals: [String: Int64])?
 
@@ -32,6 +33,13 @@ struct InnerRules {
       try run(script, watch)
       scripts[table] = script
     }
+  }
+
+  mutating func load(_ wanted: NodeFailover, _ watch: KernelWatch) throws {
+    guard failover != wanted else { return }
+    failover = nil
+    try run(wanted.script, watch)
+    failover = wanted
   }
 
   private func run(_ script: String, _ watch: KernelWatch) throws {

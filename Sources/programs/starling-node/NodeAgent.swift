@@ -22,9 +22,7 @@ struct NodeAgent: ~Copyable {
   /// Of the document's folder.
   private var watch: FolderWatch?
   private var recordStamp: FileStamp?
-  private var probes = GatewayProbes()
-  private var dead: [String: Set<IPAddress>] = [:]
-  private var stranded: Set<String> = []
+  private var senses: NodeSenses
   /// The last plan without an obstacle, and what it follows from.
   private var planned: (inputs: Inputs, plan: NodePlan)?
   private var mtu: [String: Int] = [:]
@@ -36,7 +34,8 @@ struct NodeAgent: ~Copyable {
   private var refusal = ""
   private var lastProblem = ""
   private var firewallProblem = ""
-  private var flowProblem = ""
+  /// The last failures of the steps without which slices still work, keyed by their consequence.
+  private var shortcomings: [String: String] = [:]
   private var conflict = ""
   private var accessCounts: JSON?
   /// What the file beside the document says.
@@ -46,8 +45,7 @@ struct NodeAgent: ~Copyable {
     var digest: String
     var surroundings: NodeKernel.Surroundings
     var missingIPv6: String?
-    var dead: [String: Set<IPAddress>]
-    var stranded: Set<String>
+    var ways: NodeSenses.Ways
     var attachments: [Attachment]
   }
 
@@ -62,6 +60,7 @@ struct NodeAgent: ~Copyable {
     self.options = options
     records = AttachmentFolder(options.stateFolder)
     plugin = PluginKeeper(options)
+    senses = NodeSenses(document: options.document)
   }
 
   mutating func run() throws {
@@ -85,14 +84,15 @@ struct NodeAgent: ~Copyable {
   }
 
   /// Says in the file beside the document how the agent fares, when that changes, and that it is there.
-  private mutating func report() {
+  private mutating func report(onlyNews: Bool = false) {
     let path = NodeStatus.path(forDocument: options.document)
     let problems = [refusal, lastProblem, plugin.problem, conflict, firewallProblem]
-    let status = NodeStatus(
+    var status = NodeStatus(
       problem: problems.first { !$0.isEmpty } ?? "",
       unserved: unserved, document: digestInForce, access: accessCounts)
+    senses.describe(in: &status)
     let isNew = status != reported
-    guard isNew || ticks % Self.ticksPerCheck == 0 else { return }
+    guard isNew || (!onlyNews && ticks % Self.ticksPerCheck == 0) else { return }
     do {
       if isNew {
         try replace(path, with: status.json.bytes)
@@ -148,11 +148,11 @@ struct NodeAgent: ~Copyable {
 
   // MARK: Probes and callers
 
-  /// Asks every gateway, then answers callers until it is time to ask again.
+  /// Sends a round of probes, then answers callers until it is time for the next.
   private mutating func tick(_ listener: borrowing AgentListener) throws {
-    let sockets = document?.role == .node ? try? openSockets() : nil
-    if let sockets {
-      for key in probes.ask() { sockets[key.gateway.family]?.socket.ask(key.gateway) }
+    if let kernel {
+      senses.beginRound(in: kernel)
+      if reported != nil { report(onlyNews: true) }
     }
     let end = Self.milliseconds + GatewayProbes.intervalMilliseconds
     while true {
@@ -172,41 +172,16 @@ struct NodeAgent: ~Copyable {
         }
       }
     }
-    guard let sockets, let document else { return }
-    let answers = Set(sockets.values.flatMap { $0.socket.answers() })
-    for slice in document.slices {
-      for gateway in slice.gateways where answers.contains(gateway.address) {
-        probes.answered(.init(slice: slice.name, gateway: gateway.address))
-      }
+    let before = senses.ways
+    senses.endRound()
+    let now = senses.ways
+    if now != before { isDirty = true }
+    if now.dead != before.dead {
+      say("gateways that do not answer: \(now.dead.values.flatMap { $0 }.sorted())")
     }
-    if probes.dead != dead {
-      dead = probes.dead
-      say("gateways that do not answer: \(dead.values.flatMap { $0 }.sorted())")
-      isDirty = true
+    if now.stranded != before.stranded {
+      say("slices that divert nothing, because no gateway answers: \(now.stranded.sorted())")
     }
-    if probes.stranded != stranded {
-      stranded = probes.stranded
-      say("slices that divert nothing, because no gateway answers: \(stranded.sorted())")
-      isDirty = true
-    }
-  }
-
-  private final class Echo {
-    let socket: EchoSocket
-    init(_ family: IPAddress.Family) throws(SystemError) { socket = try EchoSocket(family) }
-  }
-
-  private var sockets: [IPAddress.Family: Echo]?
-
-  /// Without IPv6 in the kernel this socket cannot exist.
-  private mutating func openSockets() throws -> [IPAddress.Family: Echo] {
-    if let sockets { return sockets }
-    guard let kernel else { throw SystemError("no document yet", ENOENT) }
-    let families: [IPAddress.Family] = NetworkSetting.hasIPv6 ? [.v4, .v6] : [.v4]
-    let made = try kernel.inside { try families.map { ($0, try Echo($0)) } }
-    let sockets = Dictionary(uniqueKeysWithValues: made)
-    self.sockets = sockets
-    return sockets
   }
 
   private func replace(_ path: String, with bytes: [UInt8]) throws(SystemError) {
@@ -279,15 +254,16 @@ struct NodeAgent: ~Copyable {
     let attachments = try records.all()
     let found = try kernel.look()
     let inputs = Inputs(
-      digest: documentDigest, surroundings: found, missingIPv6: kernel.missingIPv6, dead: dead,
-      stranded: stranded, attachments: attachments)
+      digest: documentDigest, surroundings: found, missingIPv6: kernel.missingIPv6,
+      ways: senses.ways, attachments: attachments)
     func makePlan(_ obstacle: PluginObstacle?) -> NodePlan {
       NodePlan(
         document, nodeMTU: KernelReader.mtu(of: document.underlay, found.addresses) ?? 1500,
         own: KernelReader.ownAddresses(found.addresses),
         networks: KernelReader.networks(found.addresses, routes: []), routes: found.routes,
         held: found.held, withoutIPv6: inputs.missingIPv6, withoutPlugin: obstacle,
-        dead: inputs.dead, stranded: inputs.stranded, attachments: attachments)
+        dead: inputs.ways.dead, stranded: inputs.ways.stranded, answering: inputs.ways.answering,
+        attachments: attachments)
     }
     var plan = planned.flatMap { $0.inputs == inputs ? $0.plan : nil } ?? makePlan(nil)
     planned = (inputs, plan)
@@ -297,21 +273,15 @@ struct NodeAgent: ~Copyable {
     if obstacle != nil { plan = makePlan(obstacle) }
     (mtu, conflict) = (plan.mtu, plan.conflict ?? "")
     note(plan.unserved)
-    if document.role == .node {
-      try tell(plan.needsPlugin ? document.slices : [])
-      let served = document.slices.filter { plan.mtu[$0.name] != nil }
-      probes.expect(
-        served.flatMap { slice in
-          slice.gateways.map { .init(slice: slice.name, gateway: $0.address) }
-        }, in: served.map(\.name))
-    }
+    if document.role == .node { try tell(plan.needsPlugin ? document.slices : []) }
+    senses.expect(document.slices.filter { plan.mtu[$0.name] != nil }, of: document)
     try holding.get()
     try kernel.loadHostRules(plan)
     if let problem = kernel.loadDiversions(plan, verifies: isCheck), conflict.isEmpty {
       conflict = problem
     }
-    // They would keep a namespace alive that has lost its name.
-    if plan.isIdle || (document.role == .node && !kernel.isLinked) { sockets = nil }
+    note("connections may keep an endpoint that has gone", Result { try kernel.loadRetries(plan) })
+    if plan.isIdle || (document.role == .node && !kernel.isLinked) { senses.close() }
     if plan.isIdle {
       try kernel.disconnect()
       for attachment in attachments { try records.remove(attachment.id) }
@@ -324,17 +294,24 @@ struct NodeAgent: ~Copyable {
     } else {
       try kernel.prepare(plan)
       try kernel.loadRules(plan)
-      do {
-        try kernel.forgetOutdatedFlows(plan)
-        flowProblem = ""
-      } catch {
-        let problem = "\(error); UDP flows may keep an old source address or endpoint"
-        if exchange(&flowProblem, with: problem) != problem { say(problem) }
-      }
+      note("only the peers can fail over", Result { try kernel.loadFailover(plan) })
+      note(
+        "UDP flows may keep an old source address or endpoint",
+        Result { try kernel.forgetOutdatedFlows(plan) })
       try kernel.apply(plan)
+      let probing = Result { try senses.probe(plan.probes, in: kernel) }
+      note("exported ports are not probed", probing)
       if document.role == .node { try reap(attachments, &kernel) }
     }
     try kernel.releaseGuards(plan, found)
+  }
+
+  /// Says once that a step has failed, and what follows from that.
+  private mutating func note(_ consequence: String, _ result: Result<Void, any Error>) {
+    guard case .failure(let error) = result else { return shortcomings[consequence] = nil }
+    if shortcomings.updateValue("\(error)", forKey: consequence) != "\(error)" {
+      say("\(error); \(consequence)")
+    }
   }
 
   /// Says once of each slice why it is not served, and that it is again.

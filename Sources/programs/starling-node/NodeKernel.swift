@@ -24,11 +24,15 @@ struct NodeKernel {
   var namespace: String
   var namespacePath: String
   private var hostTable = HostTable()
+  private var retryTable = HostTable()
+  /// The first of `RetryRules.candidates` that the kernel has not refused.
+  private var retryCandidate = 0
   private var diversionTable = DiversionTable()
   private var rules = InnerRules()
   /// The rules that UDP flows were last compared with.
   private var members: [MemberRules] = []
   private var flowTargets = FlowTargets()
+  private var failover = NodeFailover()
 
   /// A gateway has one for both.
   private var hostWatch: KernelWatch?
@@ -68,7 +72,7 @@ struct NodeKernel {
       if role == .gateway { forgetInner() }
     }
     if role == .node, watch.haveTablesChanged() {
-      (hostTable.isDoubted, diversionTable.isDoubted) = (true, true)
+      (hostTable.isDoubted, retryTable.isDoubted, diversionTable.isDoubted) = (true, true, true)
     }
     let found =
       try surroundings
@@ -82,7 +86,7 @@ struct NodeKernel {
   /// Makes the next pass list everything.
   mutating func distrust() {
     (surroundings, guarded) = (nil, nil)
-    (hostTable.isDoubted, diversionTable.isDoubted) = (true, true)
+    (hostTable.isDoubted, retryTable.isDoubted, diversionTable.isDoubted) = (true, true, true)
     forgetInner()
     rules.forgetCounts()
   }
@@ -164,6 +168,7 @@ struct NodeKernel {
     ("ipv4/conf/all/rp_filter", "0"),
     // The lookup of the way back has to pass `ForwardGate` too.
     ("ipv4/conf/all/src_valid_mark", "1"),
+    ("netfilter/nf_conntrack_tcp_timeout_syn_sent", "\(RetryRules.unansweredSeconds)"),
   ]
 
   /// Devices that are still to be made: a runtime or the machine may have IPv6 off for new ones.
@@ -278,6 +283,27 @@ struct NodeKernel {
     }
   }
 
+  mutating func loadRetries(_ plan: NodePlan) throws {
+    guard role == .node else { return }
+    do {
+      try retryTable.load(plan.retries ? RetryRules.candidates[retryCandidate] : RetryRules.empty)
+    } catch {
+      guard plan.retries, retryCandidate + 1 < RetryRules.candidates.count else { throw error }
+      try retryTable.load(RetryRules.candidates[retryCandidate + 1])
+      retryCandidate += 1
+      throw error
+    }
+  }
+
+  /// Call it after `loadRules`.
+  mutating func loadFailover(_ plan: NodePlan) throws {
+    guard role == .node else { return }
+    let watch = try watchInner()
+    var rules = rules
+    defer { self.rules = rules }
+    try inside { try rules.load(plan.failover, watch) }
+  }
+
   /// Whether `loadRules` has succeeded once. From then on nothing passes a device that no rule names.
   private(set) var hasLoadedRules = false
 
@@ -301,6 +327,14 @@ struct NodeKernel {
       try DatagramFlow.forget(among: DatagramFlow.listing(family), where: plan.flowTargets.outdates)
     }
     flowTargets = plan.flowTargets
+    for family in plan.failover.families(after: failover) {
+      try inside {
+        try DatagramFlow.forget(among: DatagramFlow.listing(family)) {
+          plan.failover.outdates($0, after: failover)
+        }
+      }
+    }
+    failover = plan.failover
     for change in MemberRules.changes(
       from: exchange(&members, with: plan.members), to: plan.members)
     {
@@ -344,6 +378,7 @@ struct NodeKernel {
 
   mutating func removeHostRules() throws {
     _ = try diversionTable.load(DiversionRules())
+    try retryTable.load(RetryRules.empty)
     try hostTable.load(HostRules.empty)
   }
 }

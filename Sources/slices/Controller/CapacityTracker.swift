@@ -104,7 +104,8 @@ struct CapacityTracker: Sendable {
     }
 
     private static func count(_ export: ServiceExport) -> (ready: Int, listed: Int) {
-      (export.podCount { $0.ready && !$0.isTerminating }, export.podCount { !$0.isTerminating })
+      let ready = export.podCount { $0.ready && !$0.isTerminating && $0.health == .answering }
+      return (ready, export.podCount { !$0.isTerminating })
     }
   }
 }

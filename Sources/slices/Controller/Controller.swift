@@ -356,7 +356,7 @@ public struct Controller: Sendable {
     wasReadOnly = readOnly
     defer { if !drafts.changed.isEmpty { schedule.request() } }
     guard mayPublish else { return }
-    var writes = exports.writes(unserved: report.unserved, view, drafted, now: now)
+    var writes = exports.writes(report, view, drafted, now: now)
     schedule.request(at: exports.nextPublication)
     if !pass.local.isComplete { writes.removeAll { $0.value == nil } }
     for write in writes where readOnly.contains(write.scope) { drafts.add(write, over: registers) }

@@ -47,13 +47,14 @@ struct ExportLedger: Sendable {
   private var withdrawals: [IPAddress: Withdrawal] = [:]
   /// The `inheritedEndpoints` of the last `update`.
   private var inherited: [ServiceName: [ExportedEndpoint]]?
-  /// The argument of the last `writes`.
+  /// Of the last `writes`.
   private var unserved: [ServiceName: Set<IPAddress>] = [:]
   /// The services with stand-ins, and the end of their `standInTime`; `distantFuture` once it is over.
   private var standInEnds: [ServiceName: Instant] = [:]
   /// The services whose registers have to be compared.
   private var uncompared = Changes<ServiceName>.all
   private var open = OpenWrites()
+  private var health = HealthLedger()
 
   init(cluster: String, allocators: [String: AddressAllocator]) {
     self.cluster = cluster
@@ -66,8 +67,10 @@ struct ExportLedger: Sendable {
   /// The time at which the next withdrawn endpoint stops being served.
   var nextDeadline: Instant { withdrawals.values.map(\.end).min() ?? .distantFuture }
 
-  /// The time at which stand-ins have to be published as terminating.
-  var nextPublication: Instant { standInEnds.values.min() ?? .distantFuture }
+  /// The time at which stand-ins have to be published as terminating, or the health of an endpoint changes.
+  var nextPublication: Instant {
+    min(standInEnds.values.min() ?? .distantFuture, health.nextDeadline)
+  }
 
   /// Returns the allocators if they changed since the last call.
   mutating func unsavedAllocators() -> [String: AddressAllocator]? {
@@ -307,7 +310,9 @@ struct ExportLedger: Sendable {
   // MARK: The endpoints to publish
 
   /// Makes the next `writes` compare all registers, because another peer writes them now.
-  mutating func forgetPublished() { (uncompared, standInEnds) = (.all, [:]) }
+  mutating func forgetPublished() {
+    (uncompared, standInEnds, health) = (.all, [:], HealthLedger())
+  }
 
   /// Returns those of the slices in which a service is served here, and the registers have no ready endpoint of it.
   func unpublished(
@@ -328,9 +333,10 @@ struct ExportLedger: Sendable {
 
   /// Returns the writes that publish the exports, as far as the platform serves them.
   mutating func writes(
-    unserved current: [ServiceName: Set<IPAddress>], _ view: ClustersetView,
-    _ source: some RegisterSource, now: Now
+    _ report: DataPathReport, _ view: ClustersetView, _ source: some RegisterSource, now: Now
   ) -> [RegisterWrite] {
+    let current = report.unserved
+    uncompared.formUnion(.only(health.follow(report.probes, now: now.instant)))
     let previous = exchange(&unserved, with: current)
     let shifted = Set(previous.keys).union(current.keys).filter { previous[$0] != current[$0] }
     uncompared.formUnion(.only(shifted))
@@ -344,8 +350,11 @@ struct ExportLedger: Sendable {
     var exports: [String: [ServiceExport]] = [:]
     for service in services.elements(or: Set(entries.keys)) {
       guard let entry = entries[service] else { continue }
-      exports[entry.slice, default: []].append(publishable(entry, view, now: now.instant))
+      var export = publishable(entry, view, now: now.instant)
+      health.judge(&export, in: view.slices[entry.slice], now: now.instant)
+      exports[entry.slice, default: []].append(export)
     }
+    health.forget(among: services) { [entries] in entries[$0] == nil }
     let writes = ServiceExportReconciler.writes(
       exports, view, cluster: cluster, only: services, observed: source, now: now.wall)
     return open.completing(writes, of: services, view, source)

@@ -33,6 +33,8 @@ public struct LocalCluster: Sendable {
   public var inheritedEndpoints: [ServiceName: [ExportedEndpoint]]?
   /// False if clients reach other clusters only through `serviceAddresses`.
   public var routesSliceAddresses = true
+  /// See `Reachability.heedsOwnProbes`.
+  public var heedsOwnProbes = true
   /// How long the access filters may take to learn an address of another cluster. Clients get it only then.
   public var filterDelay = Duration.zero
   /// The clusters that another process had demoted when this one started. Pass them once.

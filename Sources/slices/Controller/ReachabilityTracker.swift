@@ -68,6 +68,7 @@ struct ReachabilityTracker: Sendable {
         now.milliseconds + UInt64(($0 - time.instant).nanoseconds / 1_000_000) + 1
       }
       found.demoted = others.intersection(silence.demoted)
+      found.heedsOwnProbes = local.heedsOwnProbes
       found.draining = drains.mapValues(\.percent)
       if !slice.traffic.policies.isEmpty {
         (found.zone, found.region) = view.neighbourhood(of: cluster)

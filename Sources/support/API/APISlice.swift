@@ -189,8 +189,14 @@ public struct APIServiceEndpoint: Codable, Hashable, Sendable {
   public var hostname: String?
   public var node: String?
   public var ready: Bool
+  /// `failing` or `recovering`; absent unless its probes speak against it.
+  public var health: String?
 
-  public init(address: String, hostname: String? = nil, node: String? = nil, ready: Bool) {
+  public init(
+    address: String, hostname: String? = nil, node: String? = nil, ready: Bool,
+    health: String? = nil
+  ) {
+    self.health = health
     self.address = address
     self.hostname = hostname
     self.node = node

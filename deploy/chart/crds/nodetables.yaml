@@ -81,6 +81,42 @@ spec:
                       spares: {description: Endpoints that keep their sessions and get no new ones., type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
                       targets: {description: "Endpoints in other clusters, as address:port.", type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
                       local: {description: "The Service's own endpoints, for callers outside of the slice.", type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
+                fallbacks:
+                  description: Where nodes send the connections to a port of a service if their endpoint's cluster does not answer.
+                  type: array
+                  maxItems: 65536
+                  items:
+                    type: object
+                    required: [service, transport, port, tiers]
+                    properties:
+                      service: {description: The Service as namespace/name., type: string, maxLength: 320}
+                      transport: {type: string, enum: [TCP, UDP, SCTP]}
+                      port: {description: Port of the Service., type: integer, format: int64, minimum: 1, maximum: 65535}
+                      sticky: {description: All connections of a client go to one endpoint., type: boolean}
+                      tiers:
+                        description: The endpoints in the order of the traffic policy. The first tier that answers is used.
+                        type: array
+                        maxItems: 8
+                        items:
+                          type: object
+                          required: [targets]
+                          properties:
+                            targets: {description: "Slice addresses, as address:port.", type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
+                      others: {description: Other endpoints that kube-proxy may have., type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
+                doors:
+                  description: The endpoints in other clusters that callers outside of the slice may reach, or at which they are refused.
+                  type: array
+                  maxItems: 65536
+                  items:
+                    type: object
+                    required: [service]
+                    properties:
+                      service: {description: The Service as namespace/name., type: string, maxLength: 320}
+                      open: {description: The callers pass. Nodes check the Service's annotation themselves., type: boolean}
+                      targets:
+                        description: "Slice addresses as address:port, by transport."
+                        type: object
+                        additionalProperties: {type: array, maxItems: 1024, items: {type: string, maxLength: 72}}
                 rules:
                   description: The access rules for calls to other clusters.
                   type: array

@@ -79,6 +79,7 @@ spec:
                       namespaces: {description: Overlay pod; namespaces whose Pods get an address., type: array, maxItems: 256, items: {type: string, maxLength: 63}}
                       optedOut: {description: Overlay pod; excluded Pods as namespace/name., type: array, maxItems: 65536, items: {type: string, maxLength: 320}}
                       waiting: {description: Overlay pod; new Pods that wait for the address of their hostname., type: array, maxItems: 65536, items: {type: string, maxLength: 320}}
+                      expectsSources: {description: A Pod of the slice on this node is not among the sources yet., type: boolean}
                       sources: {description: Addresses on this node that can send into the slice., type: array, maxItems: 65536, items: {type: string, maxLength: 64}}
                       diversions:
                         description: Ports of ClusterIPs whose new connections the node places before kube-proxy. Only with copies.
@@ -126,6 +127,7 @@ spec:
                             source: {description: The target sends from the endpoint's address in the slice., type: boolean}
                             peers: {description: Limits source to these destinations., type: array, maxItems: 256, items: {type: string, maxLength: 64}}
                             outside: {description: The endpoint is outside of the cluster and sees the node's address as the client., type: boolean}
+                            unprobed: {description: The slice's traffic.skipProbes selects the Service., type: boolean}
                             ports:
                               description: Open ports; an empty list opens every port.
                               type: array
@@ -143,6 +145,10 @@ spec:
                 access: {description: Connections that the access filters have counted., type: object, x-kubernetes-map-type: atomic, additionalProperties: {type: integer, format: int64}}
                 observedGeneration: {description: The generation that is in force on the node; 0 if the agent has applied none., type: integer, format: int64, minimum: 0}
                 tableGeneration: {description: Equal to observedGeneration while the node's feed reads NodeTables., type: integer, format: int64, minimum: 0}
+                probes:
+                  description: "The exported TCP ports by the outcome of their probes, as the endpoint's slice address and the Service's port."
+                  type: object
+                  additionalProperties: {type: array, maxItems: 2048, items: {type: string, maxLength: 72}}
                 unserved:
                   description: Slices that the agent has left out. Their changes are not in force.
                   type: array

@@ -55,6 +55,7 @@ spec:
                 reported: {description: "Time of the report; at least every 15 s.", type: string, format: date-time}
                 up: {description: "Established tunnels of all tunnels: 2/3", type: string, maxLength: 16}
                 plan: {description: SHA-256 of the plan that is in force., type: string, maxLength: 64}
+                lostNodes: {description: Addresses of the nodes with endpoints that do not answer the gateway., type: array, maxItems: 1024, items: {type: string, maxLength: 64}}
                 services:
                   description: Bytes of the exported services with the most traffic.
                   type: array

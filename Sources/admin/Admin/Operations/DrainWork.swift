@@ -111,6 +111,8 @@ public struct DrainPlan: Hashable, Sendable {
   private var awaitingReplicas: Set<String> = []
   /// The other members of the cluster's slices that are down, ascending. Their endpoints and room do not count.
   private var absent: [String] = []
+  /// The warnings about outside clients that the drain does not move.
+  private var stranded: [String] = []
   /// The spreads with replicas in the cluster, ascending.
   public var spreads: [SpreadDrain] = []
   /// The end of the drain, in milliseconds since 1970; 0: at once.
@@ -143,6 +145,9 @@ public struct DrainPlan: Hashable, Sendable {
     orphans = Self.orphans(cluster, view, down: down)
     spreads = SpreadDrain.all(of: cluster, view, in: snapshot.table, down: down)
     for slice in view.slices(of: cluster) {
+      stranded += slice.exports.filter {
+        $0.cluster == cluster && $0.strandsOutsideClients(under: slice.traffic)
+      }.map(\.strandingWarning)
       let moving = spreads.filter { $0.slice == slice.name && $0.isMoving }
       let namespaces = Set(moving.map(\.deployment.namespace))
       awaitingReplicas.formUnion(
@@ -151,7 +156,7 @@ public struct DrainPlan: Hashable, Sendable {
     }
   }
 
-  /// Services of which no other cluster in use has a ready endpoint.
+  /// Services of which no other cluster in use has a ready endpoint that answers.
   private static func orphans(_ cluster: String, _ view: ClustersetView, down: Set<String>)
     -> [String]
   {
@@ -162,7 +167,10 @@ public struct DrainPlan: Hashable, Sendable {
           $0.endpoints.contains { $0.ready && !$0.isTerminating }
         }
         return serving.contains { $0.cluster == cluster }
-          && serving.allSatisfy { out.contains($0.cluster) }
+          && serving.allSatisfy { export in
+            out.contains(export.cluster)
+              || export.endpoints.allSatisfy { !$0.ready || $0.health == .failing }
+          }
       }.map { "\(slice.name)/\($0.service)" }
     }.sorted()
   }
@@ -185,6 +193,9 @@ public struct DrainPlan: Hashable, Sendable {
     }
     if orphans.count > Self.shownOrphans {
       out += "\(style(.warning, "! and \(orphans.count - Self.shownOrphans) more"))\n"
+    }
+    for warning in stranded.prefix(Self.shownOrphans) {
+      out += "\(style(.warning, "! \(warning)"))\n"
     }
     for shortage in spreads.compactMap(\.shortage).prefix(Self.shownOrphans) {
       out += "\(style(.warning, "! \(shortage); the rest stay in \(cluster), without traffic"))\n"

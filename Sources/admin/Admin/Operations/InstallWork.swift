@@ -220,7 +220,7 @@ extension AdminSession {
             spec:
               \(range)
               dns: {ordinaryNames: true}
-              traffic: {followReplicas: true}
+              traffic: {followReplicas: true, frontDoor: true}
               members:
             \(members)
             """

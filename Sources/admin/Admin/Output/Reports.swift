@@ -159,8 +159,11 @@ public enum Reports {
           exporter.reachable ? exporter.stale ? .warning : .good : .bad),
         Table.Cell(Age.text(exporter.roundTripMilliseconds)),
         Table.Cell(
-          exporter.endpoints.map { $0.address + ($0.ready ? "" : " (not ready)") }
-            .joined(separator: ", ")),
+          exporter.endpoints.map { endpoint in
+            let state = endpoint.ready ? endpoint.health : "not ready"
+            return endpoint.address + (state.map { " (\($0))" } ?? "")
+          }
+          .joined(separator: ", ")),
       ]
     }
     out.table("Exported by", exporters, style: style)

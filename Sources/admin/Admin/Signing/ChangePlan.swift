@@ -62,7 +62,11 @@ public struct ChangePlan: Hashable, Sendable {
     }
     return existing.flatMap(\.changes).contains { change in
       let section = change.path.split(separator: "/").dropFirst(2).first
-      if section == "traffic" { return change.fields.contains { $0.field != "followReplicas" } }
+      if section == "traffic" {
+        return change.fields.contains {
+          $0.field.hasPrefix("policies") || ($0.field == "frontDoor" && $0.old == "true")
+        }
+      }
       if ["isolation", "exports", "access", "spread"].contains(section) { return true }
       return change.kind != .created
         && change.fields.contains { field in

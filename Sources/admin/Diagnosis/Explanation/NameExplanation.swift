@@ -338,6 +338,12 @@ extension Explanation {
     } else {
       add(ready > 0 ? .passed : missing, title, count, fix: "Look at the service in \(cluster).")
     }
+    let probes = ProbeDiagnosis(export: export)
+    for problem in [probes.failure, probes.silence].compactMap({ $0 }) {
+      add(
+        .warning, "the endpoints of \(cluster) answer probes", problem,
+        fix: Cure(code: .probeFailing, cluster: cluster, facts: Facts()).advice)
+    }
     if reachability.drained.contains(cluster) {
       add(
         missing, "\(cluster) takes traffic", "drained",

@@ -18,10 +18,14 @@ public struct FlowTargets: Hashable, Sendable {
   /// At a node: the range of each slice without a gateway, keyed by its diverted addresses. kube-proxy ends all other flows.
   private var closed: [IPEndpoint: IPPrefix] = [:]
 
+  /// See `NodeFailover.dropped`.
+  private var dropped: [IPEndpoint: Set<IPEndpoint>] = [:]
+
   public init() {}
 
   /// - Parameter stranded: see `GatewayProbes.stranded`.
-  init(_ document: NodeDocument, stranded: Set<String>) {
+  init(_ document: NodeDocument, stranded: Set<String>, failover: NodeFailover = NodeFailover()) {
+    dropped = failover.dropped
     for slice in document.slices where document.translates {
       ranges.append(slice.cidr)
       for item in slice.imports ?? [] where item.transport == .udp {
@@ -42,12 +46,15 @@ public struct FlowTargets: Hashable, Sendable {
   public func families(after old: FlowTargets) -> Set<IPAddress.Family> {
     let hasLost = ranges != old.ranges || !open.isSuperset(of: old.open)
     let affected = (hasLost ? ranges : []) + (closed == old.closed ? [] : Array(closed.values))
-    return Set(affected.map(\.network.family))
+    let diverted = dropped == old.dropped ? [] : dropped.keys.map(\.address.family)
+    return Set(affected.map(\.network.family) + diverted)
   }
 
   public func outdates(_ flow: DatagramFlow) -> Bool {
-    if let range = closed[IPEndpoint(flow.destination, port: flow.port)] {
-      return range.contains(flow.target)
+    let called = IPEndpoint(flow.destination, port: flow.port)
+    if let range = closed[called] { return range.contains(flow.target) }
+    if let gone = dropped[called] {
+      return gone.contains(IPEndpoint(flow.target, port: flow.targetPort))
     }
     return ranges.contains { $0.contains(flow.target) && !$0.contains(flow.destination) }
       && !open.contains(

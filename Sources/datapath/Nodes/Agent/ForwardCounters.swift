@@ -1,3 +1,4 @@
+internal import Base
 internal import Netlink
 
 /// Notices that a node's filters drop all new connections of slices, by counting them before and after those filters.
@@ -17,14 +18,18 @@ public struct ForwardCounters: Sendable {
   public var isBlocked: Bool { !blocked.isEmpty }
 
   /// The chains that count, for `HostRules`.
-  static var chains: [NFTable.Chain] {
+  ///
+  /// - Parameter probers: the addresses from which the agent probes. A NetworkPolicy may refuse all of those.
+  static func chains(besides probers: [IPAddress]) -> [NFTable.Chain] {
+    let skipped = probers.map { [NFTerm.sender($0), .accept] }
     let devices = [NFTerm.from(NodePacketRules.hostLink), .to(NodePacketRules.hostLink)]
     let places: [(String, Int32)] = [("before", -300), ("after", 300)]
     return places.map { place, priority in
       let rules = zip(directions, devices).map { direction, device -> [NFTerm] in
         [device, .isNew, .count("\(place)-\(direction)")]
       }
-      return NFTable.Chain("\(place)-filters", .filter, .forward, priority: priority, rules: rules)
+      return NFTable.Chain(
+        "\(place)-filters", .filter, .forward, priority: priority, rules: skipped + rules)
     }
   }
 

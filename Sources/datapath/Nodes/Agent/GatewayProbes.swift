@@ -8,8 +8,14 @@ public struct GatewayProbes: Sendable {
   /// The rounds of questions without any answer after which a slice is stranded: about 5 s.
   public static let strandingLimit = 16
 
+  /// The rounds for which a gateway's word holds: 12 s.
+  private static let wordLimit = 40
+
   private struct State: Hashable, Sendable {
     var unanswered = 0
+    /// What the gateway has told last, and the rounds since.
+    var blocks: AnsweringBlocks?
+    var age = 0
   }
 
   public struct Key: Hashable, Comparable, Sendable {
@@ -41,7 +47,10 @@ public struct GatewayProbes: Sendable {
 
   /// One question goes out to each of these.
   public mutating func ask() -> [Key] {
-    for key in states.keys { states[key]?.unanswered += 1 }
+    for key in states.keys {
+      states[key]?.unanswered += 1
+      states[key]?.age += 1
+    }
     for slice in silences.keys { silences[slice]? += 1 }
     return states.keys.sorted()
   }
@@ -49,6 +58,25 @@ public struct GatewayProbes: Sendable {
   public mutating func answered(_ key: Key) {
     states[key]?.unanswered = 0
     silences[key.slice]? = 0
+  }
+
+  public mutating func told(_ blocks: AnsweringBlocks, by key: Key) {
+    states[key]?.blocks = blocks
+    states[key]?.age = 0
+  }
+
+  /// The blocks that any live gateway reaches, keyed by slice. A slice is left out while one of them does not say.
+  public var answering: [String: AnsweringBlocks] {
+    var (out, unknown) = ([String: AnsweringBlocks](), Set<String>())
+    for slice in stranded { out[slice] = AnsweringBlocks() }
+    for (key, state) in states where state.unanswered <= Self.missLimit {
+      if let blocks = state.blocks, state.age <= Self.wordLimit {
+        out[key.slice, default: AnsweringBlocks()].formUnion(blocks)
+      } else {
+        unknown.insert(key.slice)
+      }
+    }
+    return out.filter { !unknown.contains($0.key) }
   }
 
   /// The slices that have had no way to other clusters for a while.

@@ -25,10 +25,18 @@ public enum HostRules {
     }
     table.chains = [NFTable.Chain("leaks", .filter, .postrouting, priority: 0, rules: leaks)]
     guard !routes.isEmpty else { return table }
+    let doors = slices.map { (range: $0.cidr, rules: DoorRules($0, own: own)) }
+    var entries: [[NFTerm]] = []
+    for (range, rules) in doors {
+      guard let chain = rules.translation else { continue }
+      table.chains.append(chain)
+      entries.append([.to(link), .destination(range), .jump(chain.name)])
+    }
     // Just before `srcnat`, where the cluster's plugin masquerades.
     let sources = NFTable.Chain(
-      "postrouting", .nat, .postrouting, priority: 99, rules: sources(routes, outside))
-    table.chains += ForwardCounters.chains + [sources] + callers(slices, own)
+      "postrouting", .nat, .postrouting, priority: 99, rules: entries + sources(routes, outside))
+    table.chains += ForwardCounters.chains(besides: slices.map(\.nodeAddress)) + [sources]
+    table.chains += callers(doors) + refusals(doors)
     return table
   }
 
@@ -36,19 +44,27 @@ public enum HostRules {
 
   /// Drops the first packet of a caller outside of a slice, if kube-proxy has given it a borrowed endpoint. The agent's
   /// namespace would drop it too, but after the node has stored the choice. This way the repeated packet gets a new one.
-  private static func callers(_ slices: [SlicePart], _ own: Set<IPAddress>) -> [NFTable
-    .Chain]
-  {
-    let members = slices.map { slice in
-      let pods = slice.sources.map { NFTerm.sender($0) }
-      let node: [NFTerm] = slice.sources.contains(where: own.contains) ? [.isLocal] : []
-      return NFTable.Chain(
-        "callers-\(slice.key)", rules: (pods + node).map { [$0, .accept] } + [[.drop]])
+  private static func callers(_ doors: [(range: IPPrefix, rules: DoorRules)]) -> [NFTable.Chain] {
+    let chains = doors.map(\.rules.callers)
+    let rules = zip(doors, chains).map { door, chain -> [NFTerm] in
+      // An ingress controller dials an endpoint itself, and may know it before the door does.
+      let way: NFTerm = door.rules.hasOpenDoors ? .to(link) : .isTranslated
+      return [.isNew, way, .destination(door.range), .goTo(chain.name)]
     }
-    let rules = zip(slices, members).map { slice, chain -> [NFTerm] in
-      [.isNew, .isTranslated, .destination(slice.cidr), .goTo(chain.name)]
+    return chains + [NFTable.Chain("callers", .filter, .postrouting, priority: 1, rules: rules)]
+  }
+
+  /// For Pods they come before `ForwardCounters`, and for the node's programs after kube-proxy's `dstnat`.
+  private static func refusals(_ doors: [(range: IPPrefix, rules: DoorRules)]) -> [NFTable.Chain] {
+    let closed = doors.compactMap { range, rules in rules.refusal.map { (range, $0) } }
+    guard !closed.isEmpty else { return [] }
+    let rules = closed.map { range, chain -> [NFTerm] in
+      [.isNew, .destination(range), .goTo(chain.name)]
     }
-    return members + [NFTable.Chain("callers", .filter, .postrouting, priority: 1, rules: rules)]
+    return closed.map(\.1) + [
+      NFTable.Chain("refusing-pods", .filter, .forward, priority: -301, rules: rules),
+      NFTable.Chain("refusing-node", .filter, .output, priority: 1, rules: rules),
+    ]
   }
 
   /// The first binding of a connection stands, and an address that is bound to itself stays as it is.

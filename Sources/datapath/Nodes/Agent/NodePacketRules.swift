@@ -77,7 +77,12 @@ public enum NodePacketRules {
     let open = ["ct state established,related accept", "meta l4proto { icmp, icmpv6 } accept"]
     let hook = "filter hook input priority filter"
     guard document.role == .gateway else {
-      return chain("input", "\(hook); policy drop", ["iifname \"lo\" accept"] + open)
+      // The agent believes the pings of gateways.
+      let forged = document.slices.filter { !$0.gateways.isEmpty }.map { slice in
+        let gateways = slice.gateways.map { "\($0.address)" }.joined(separator: ", ")
+        return "iifname != \"\(slice.device)\" \(family(slice)) saddr { \(gateways) } drop"
+      }
+      return chain("input", "\(hook); policy drop", ["iifname \"lo\" accept"] + forged + open)
     }
     // One rule with `ct` would turn tracking on for all packets of the namespace (`nf_ct_netns_get` in nft_ct.c). Without a
     // SYN nothing opens a connection, and a tunnel carries no UDP to the gateway's own address.
@@ -125,7 +130,7 @@ public enum NodePacketRules {
   }
 
   /// A Pod that has a link of its own is met at that link's address: its answers leave by it.
-  private static func targets(
+  static func targets(
     _ slice: SlicePart, _ attachments: [Attachment]
   ) -> [EndpointRules.Endpoint] {
     let links = Dictionary(
@@ -165,7 +170,7 @@ public enum NodePacketRules {
     let to = "snat \(ip) to \(slice.nodeAddress)"
     return [
       "oifname \"\(slice.device)\" \(own) \(to)",
-      "\(own) ct status dnat ct original \(ip) daddr \(slice.blocks.nftRanges) \(to)",
+      "\(own) ct status dnat ct original \(ip) daddr \(slice.cidr) \(to)",
       "\(own) \(ip) daddr \(slice.cidr) \(to)",
     ]
   }
@@ -188,11 +193,11 @@ public enum NodePacketRules {
       "\(link) \(ip) saddr @src-\(slice.key) oifname \"\(slice.device)\" \(ip) daddr "
         + "\(slice.cidr) accept",
       // An endpoint of this node for a client of this node, both ways.
-      "\(link) ct status dnat ct direction reply ct original \(ip) daddr \(slice.blocks.nftRanges) accept",
+      "\(link) ct status dnat ct direction reply ct original \(ip) daddr \(slice.cidr) accept",
     ]
       + exported(
         slice,
-        "\(link) \(ip) saddr @src-\(slice.key) ct status dnat ct original \(ip) daddr \(slice.blocks.nftRanges)"
+        "\(link) \(ip) saddr @src-\(slice.key) ct status dnat ct original \(ip) daddr \(slice.cidr)"
       )
   }
 
@@ -217,12 +222,12 @@ public enum NodePacketRules {
       "\(members) \(to) accept",
       // Endpoints without a link: in the node's own network, or older than the plugin.
       "iifname \"\(agentLink)\" ct status dnat ct direction reply ct original \(ip) daddr "
-        + "\(slice.blocks.nftRanges) accept",
+        + "\(slice.cidr) accept",
       "oifname \"\(agentLink)\" ct direction reply ct state established,related "
         + "\(ip) saddr \(slice.cidr) accept",
     ] + exported(slice, "\(remote) ct status dnat") + exported(slice, "\(from) ct status dnat")
       + exported(
-        slice, "\(members) ct status dnat ct original \(ip) daddr \(slice.blocks.nftRanges)")
+        slice, "\(members) ct status dnat ct original \(ip) daddr \(slice.cidr)")
       + NodeRules.refusal(remote)
   }
 

@@ -19,6 +19,11 @@ public struct NodePlan: Hashable, Sendable {
   /// The rules for the node's own namespace.
   public var hostRules: NFTable
   public var diversionRules: DiversionRules
+  /// Whether that namespace needs the table of `RetryRules`.
+  public var retries = false
+  public var failover = NodeFailover()
+  /// The probes of exported ports, from the agent's namespace.
+  public var probes: [PortProbe] = []
   /// The link from the node's own network to the agent's and back.
   public var link: NodeLink
   public var mtu: [String: Int]
@@ -50,12 +55,14 @@ public struct NodePlan: Hashable, Sendable {
   ///   - obstacle: why new Pods cannot get a link; `nil`: they can.
   ///   - dead: gateways that do not answer, by slice.
   ///   - stranded: see `GatewayProbes.stranded`.
+  ///   - answering: the blocks that tunnels reach, keyed by the slices for which that is known.
   ///   - attachments: of Pods.
   public init(
     _ document: NodeDocument, nodeMTU: Int, own: Set<IPAddress> = [],
     networks: Set<IPPrefix> = [], routes: Set<IPPrefix> = [], held: Set<IPPrefix> = [],
     withoutIPv6 missing: String? = nil, withoutPlugin obstacle: PluginObstacle? = nil,
-    dead: [String: Set<IPAddress>], stranded: Set<String> = [], attachments: [Attachment]
+    dead: [String: Set<IPAddress>], stranded: Set<String> = [],
+    answering: [String: AnsweringBlocks] = [:], attachments: [Attachment]
   ) {
     mtu = [:]
     var document = document
@@ -107,13 +114,22 @@ public struct NodePlan: Hashable, Sendable {
       self.mtu[slice.name] = mtu
       routing.add(slice, of: document, mtu: mtu, dead: dead[slice.name] ?? [])
     }
-    rules = NodePacketRules.script(document, mtu: mtu, attachments: attachments)
+    failover = NodeFailover(&document.slices, answering: answering, attachments: attachments)
+    retries = document.role == .node && !document.slices.isEmpty && !document.mayRollBack
+    probes = document.slices.flatMap { slice in
+      // A gateway that translates calls the Pods from its own Pod's address.
+      let source = document.translates ? Self.podAddress(slice, document, own) : slice.nodeAddress
+      return source.map { Self.probes(slice, from: $0, attachments) } ?? []
+    }
+    var inner = document
+    if document.role == .node { inner.slices = document.slices.map(DoorRules.admitting) }
+    rules = NodePacketRules.script(inner, mtu: mtu, attachments: attachments)
     if document.role == .node {
       members = document.slices.map { NodePacketRules.members($0, attachments) }
     }
-    accessRules = NodePacketRules.access(document, attachments: attachments)
+    accessRules = NodePacketRules.access(inner, attachments: attachments)
     sessionRules = GatewayTranslation.sessions(document.translates ? document.slices : [])
-    flowTargets = FlowTargets(document, stranded: stranded)
+    flowTargets = FlowTargets(document, stranded: stranded, failover: failover)
     link =
       document.role == .gateway
       ? NodeLink()
@@ -125,6 +141,35 @@ public struct NodePlan: Hashable, Sendable {
       guarding: guarded, routes: link.host.routes, outside: Set(outside), slices: document.slices,
       own: own)
     diversionRules = DiversionRules(document.slices, own: own, stranded: stranded)
+  }
+
+  private static func podAddress(
+    _ slice: SlicePart, _ document: NodeDocument, _ own: Set<IPAddress>
+  )
+    -> IPAddress?
+  {
+    guard document.underlay.family != slice.family else { return document.underlay }
+    // Not one of a slice, and neither a loopback nor a link-local one.
+    return own.filter { address in
+      address.family == .v6 && address.family == slice.family && address.value > 1
+        && address.value >> 118 != 0x3fa && !document.slices.contains { $0.cidr.contains(address) }
+    }.min()
+  }
+
+  /// They go to the real address, as calls do after their translation.
+  private static func probes(
+    _ slice: SlicePart, from source: IPAddress, _ attachments: [Attachment]
+  )
+    -> [PortProbe]
+  {
+    zip(slice.endpoints, NodePacketRules.targets(slice, attachments)).filter(\.0.isProbed).flatMap {
+      _, endpoint in
+      endpoint.ports.filter { $0.transport == .tcp }.map { port in
+        PortProbe(
+          name: IPEndpoint(endpoint.address, port: port.port), from: source,
+          to: IPEndpoint(endpoint.target, port: port.targetPort))
+      }
+    }
   }
 
   /// Ranges of the cluster's own nodes, Pods and Services. A slice that overlaps one would take its

@@ -1,6 +1,6 @@
 public import Base
 public import Kubernetes
-internal import Slices
+public import Slices
 
 /// How a node agent fares: a file beside its document, by which others tell the cluster. The file's time
 /// says that the agent is there.
@@ -13,11 +13,14 @@ public struct NodeStatus: Hashable, Sendable {
   public var document: String
   /// `AccessCounts.json` of this node.
   public var access: JSON?
+  public var probes = ProbeResults()
+  /// See `NodeProbes.lost`.
+  public var lostNodes: [String: [IPAddress]] = [:]
 
   /// An agent that left its file alone for longer is not there.
   public static let silenceSeconds = 60
   /// The size limit of the file, in bytes.
-  public static let limit = 1 << 18
+  public static let limit = 4 << 20
 
   public static func path(forDocument path: String) -> String { path + ".status" }
 
@@ -40,12 +43,18 @@ public struct NodeStatus: Hashable, Sendable {
     self.init(
       problem: json["problem"]?.string ?? "", unserved: json["unserved"]?.texts ?? [:],
       document: json["document"]?.string ?? "", access: json["access"])
+    probes = ProbeResults(json: json["probes"] ?? .null)
+    for slice in json["lostNodes"]?.members ?? [] {
+      lostNodes[slice.name] = (slice.value.array ?? []).compactMap { IPAddress($0.string ?? "") }
+    }
   }
 
   public var json: JSON {
-    .object([
+    let lost = lostNodes.mapValues { JSON?(.array($0.map { .string("\($0)") })) }
+    return .object([
       "problem": .string(problem), "unserved": .texts(unserved), "document": .string(document),
-      "access": access,
+      "access": access, "probes": probes.outcomes.isEmpty ? nil : probes.json,
+      "lostNodes": lost.isEmpty ? nil : .object(lost),
     ])
   }
 

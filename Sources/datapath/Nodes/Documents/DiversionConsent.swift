@@ -3,16 +3,17 @@ internal import Kubernetes
 internal import NodeObjects
 internal import Slices
 
-/// Checks the diversions of a node's document against the cluster's own objects.
+/// Checks the diversions and the open doors of a node's document against the cluster's own objects.
 ///
 /// The peer writes the NodeNetworks and the NodeTables. Unchecked, an attacker in a peer could divert any address, such as that of the
 /// cluster's DNS or API server.
 enum DiversionConsent {
-  /// What `allows` reads. A feed starts these watches with its first diversion.
+  /// What `allows` reads. A feed starts these watches with the first of either.
   static var watched: [WatchConfiguration] {
     var services = WatchConfiguration(.services)
     services.keeps = [
       ["spec", "clusterIP"], ["spec", "clusterIPs"], ["metadata", "annotations", ObjectNames.span],
+      ["metadata", "annotations", ObjectNames.frontDoor],
     ]
     var namespaces = WatchConfiguration(.namespaces)
     namespaces.keeps = [["metadata", "labels"]]
@@ -27,16 +28,30 @@ enum DiversionConsent {
   static func allows(_ diversion: NodeDiversion, in slice: String, _ objects: ClusterObjects)
     -> Bool
   {
-    guard let name = diversion.service, !name.namespace.hasPrefix("kube-"), name != apiServers
-    else { return false }
-    let key = ObjectKey(namespace: name.namespace, name: name.name)
-    let namespace = objects[ObjectID(.namespaces, ObjectKey(name: key.namespace))]
-    guard let labels = namespace?.labels, labels[ObjectNames.slice] == slice,
-      labels[ObjectNames.span] != "false", let service = objects.get(K8s.Service.self, key),
+    guard let service = diversion.service.flatMap({ spanning($0, in: slice, objects) }),
       service.clusterIPs.contains(diversion.clusterIP.address)
     else { return false }
     // `local` steers the callers of every namespace, and only a Service with the annotation needs it.
-    return service.annotations[ObjectNames.span].map { $0 == "true" } ?? diversion.local.isEmpty
+    return diversion.local.isEmpty || service.annotations[ObjectNames.span] == "true"
+  }
+
+  /// A closed door refuses only what the node would drop otherwise.
+  static func allows(_ door: NodeDoor, in slice: String, _ objects: ClusterObjects) -> Bool {
+    !door.isOpen
+      || spanning(door.service, in: slice, objects)?.annotations[ObjectNames.frontDoor] == "true"
+  }
+
+  private static func spanning(_ name: ServiceName, in slice: String, _ objects: ClusterObjects)
+    -> K8s.Service?
+  {
+    let key = ObjectKey(namespace: name.namespace, name: name.name)
+    let namespace = objects[ObjectID(.namespaces, ObjectKey(name: key.namespace))]
+    guard !name.namespace.hasPrefix("kube-"), name != apiServers, let labels = namespace?.labels,
+      labels[ObjectNames.slice] == slice, labels[ObjectNames.span] != "false",
+      let service = objects.get(K8s.Service.self, key),
+      service.annotations[ObjectNames.span] ?? "true" == "true"
+    else { return nil }
+    return service
   }
 
   private static let apiServers = ServiceName(namespace: "default", name: "kubernetes")

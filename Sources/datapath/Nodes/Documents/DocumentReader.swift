@@ -9,6 +9,7 @@ public struct DocumentReader: Sendable {
   private struct Lists: Sendable {
     var nodes: [Int: [Neighbour]] = [:]
     var diversions: [Int: [NodeDiversion]] = [:]
+    var fallbacks: [Int: [NodeFallback]] = [:]
     var destinations: [Int: [AccessFilter.Destination]] = [:]
   }
 
@@ -37,6 +38,7 @@ public struct DocumentReader: Sendable {
     var part = try SlicePart(json)
     part.nodes += try items(json["nodes"], \.nodes, known, Neighbour.init)
     part.diversions += try items(json["diversions"], \.diversions, known, NodeDiversion.init)
+    part.fallbacks += try items(json["fallbacks"], \.fallbacks, known, NodeFallback.init)
     let outbound = try items(json.at("access", "outbound"), \.destinations, known) {
       (item) throws(FieldProblem) in AccessFilter.Destination(item)
     }

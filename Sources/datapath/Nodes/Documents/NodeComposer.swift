@@ -86,6 +86,7 @@ public struct NodeComposer: Sendable {
   private var nodes: [String: Memo<IPAddress, Neighbour, [UInt8]>] = [:]
   private var outbound = Memo<String, Filtered, [UInt8]>()
   private var neighbours = Memo<String, Surrounded, ([Neighbour], [[UInt8]])>()
+  private var fallbacks = Memo<String, [NodeFallback], [UInt8]>()
   private var diversions = Memo<String, Diverted, ([NodeDiversion], [UInt8])>()
 
   /// Creates a composer that has seen no object.
@@ -154,6 +155,7 @@ public struct NodeComposer: Sendable {
       neighbours.endRound()
       outbound.endRound()
       diversions.endRound()
+      fallbacks.endRound()
     }
     guard case .gateway(let address) = subject else { return try node(objects, ranges) }
     guard let spec = neighbourhood.gateway(address) else { return nil }
@@ -215,18 +217,31 @@ public struct NodeComposer: Sendable {
     let shared = spec.table == .shared ? cover ?? [] : []
     var out = WrittenPart(part: part)
     add(cover?.map(\.nodes) ?? [neighbourhood.nodes(beside: part)], to: &out, at: spec.underlay)
-    if let name = part.rules, let groups = part.access?.callingGroups, spec.table == .shared {
+    let lists = [(0, part.diversions)] + shared.map { ($0.number, $0.diversions) }
+    let (all, doors) = (lists.filter { !$1.isEmpty }, (cover ?? []).flatMap(\.doors))
+    if !all.isEmpty || doors.contains(where: \.isOpen), checksConsent {
+      furtherWatches += DiversionConsent.watched
+      guard DiversionConsent.watched.allSatisfy({ objects[$0.type] != nil }) else { return nil }
+    }
+    var seen: Set<ServiceName> = []
+    out.part.doors = doors.filter {
+      (!checksConsent || DiversionConsent.allows($0, in: part.name, objects))
+        && seen.insert($0.service).inserted
+    }
+    if let name = part.rules, var groups = part.access?.callingGroups, spec.table == .shared {
+      groups.formUnion(DoorRules.groups(of: out.part.doors))
       guard let rules = tables.rules[name] else { return nil }
       out.part.access?.outbound += rules.rules.openDestinations(for: groups)
       out.outbound = destinations(in: shared, rules, for: groups)
     }
-    let lists = [(0, part.diversions)] + shared.map { ($0.number, $0.diversions) }
-    let all = lists.filter { !$1.isEmpty }
-    if !all.isEmpty, checksConsent {
-      furtherWatches += DiversionConsent.watched
-      guard DiversionConsent.watched.allSatisfy({ objects[$0.type] != nil }) else { return nil }
-    }
     add(all, to: &out, objects)
+    for shard in cover ?? [] where !shard.fallbacks.isEmpty {
+      let name = TableShard.name(shard.number, of: shard.slice)
+      out.fallbacks.append(
+        fallbacks.output(for: name, shard.fallbacks) {
+          Array(shard.fallbacks.map(\.json.bytes).joined(separator: [UInt8(ascii: ",")]))
+        })
+    }
     return out
   }
 
@@ -334,6 +349,7 @@ public struct NodeComposer: Sendable {
     let head = JSON.object([
       "role": .string(role.rawValue), "translates": document.translates ? true : nil,
       "underlay": .string("\(spec.underlay)"),
+      "mayRollBack": role == .node && spec.table == nil ? true : nil,
       "clusterRanges": ranges.isEmpty ? nil : .array(ranges.map { .string("\($0)") }),
     ])
     return Composition(

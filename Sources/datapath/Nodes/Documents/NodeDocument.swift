@@ -19,6 +19,8 @@ public struct NodeDocument: Hashable, Sendable {
   public let clusterRanges: [IPPrefix]
   /// A dual-stack slice is there twice, once for each family.
   public var slices: [SlicePart]
+  /// Whether the agent of an earlier release may take over, which would not remove what it does not know.
+  public private(set) var mayRollBack = false
 
   public static let sliceLimit = 256
 
@@ -53,6 +55,7 @@ public struct NodeDocument: Hashable, Sendable {
       role: role, translates: role == .gateway && json["translates"] == true, underlay: underlay,
       clusterRanges: try json.parsedList("clusterRanges") { IPPrefix($0) },
       parts: try json.list("slices", part))
+    mayRollBack = json["mayRollBack"] == true
   }
 
   private static let noSlices = FieldProblem("slices: a list of at most \(sliceLimit)")

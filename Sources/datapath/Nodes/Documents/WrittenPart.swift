@@ -4,11 +4,12 @@ internal import Slices
 
 /// A slice of a document, with its long lists as texts that earlier documents may have had too.
 struct WrittenPart {
-  /// Has the diversions and the nodes, but not the destinations of `outbound`.
+  /// Has the diversions and the nodes, but neither the fallbacks nor the destinations of `outbound`.
   var part: SlicePart
   /// Each text has one or more items, separated by commas.
   var nodes: [[UInt8]] = []
   var diversions: [[UInt8]] = []
+  var fallbacks: [[UInt8]] = []
   var outbound: [[UInt8]] = []
 
   func write(into out: inout [UInt8]) {
@@ -17,6 +18,7 @@ struct WrittenPart {
     out += own.json.bytes.dropLast()
     Self.write("nodes", nodes, into: &out)
     if !diversions.isEmpty { Self.write("diversions", diversions, into: &out) }
+    if !fallbacks.isEmpty { Self.write("fallbacks", fallbacks, into: &out) }
     if var access = part.access?.json {
       let listed = access["outbound"]?.array?.map(\.bytes) ?? []
       access["outbound"] = nil

@@ -171,6 +171,17 @@ struct GatewayOperator: Sendable {
     return out
   }
 
+  /// Returns the underlay addresses of the nodes that any gateway has lost, keyed by slice. A part of the flows to such a
+  /// node takes that gateway, and a gateway that is lost with the node says nothing.
+  func lostNodes(now: Instant) -> [String: Set<IPAddress>] {
+    let current = currentReports
+    guard current.contains(where: { !$0.lostNodes.isEmpty }) else { return [:] }
+    let fresh = current.filter { !reports.isSilent($0, now: now) }
+    return (fresh.isEmpty ? current : fresh).reduce(into: [:]) { out, report in
+      if !report.lostNodes.isEmpty { out[report.slice, default: []].formUnion(report.lostNodes) }
+    }
+  }
+
   /// The reasons why no gateway can serve a slice, keyed by slice.
   var failures: [String: String] {
     Dictionary(grouping: currentReports, by: \.slice).compactMapValues { reports in

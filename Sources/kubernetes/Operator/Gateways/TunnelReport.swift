@@ -78,6 +78,8 @@ public struct SliceGatewayReport: Hashable, Sendable {
   public var plan: String?
   /// The exported services with the most traffic.
   public var services: [ServiceBytes] = []
+  /// The underlay addresses of the nodes that do not answer the gateway, ascending.
+  public var lostNodes: [IPAddress] = []
 
   /// The field manager of the status.
   public static let manager = "starling-gateway"
@@ -111,6 +113,7 @@ public struct SliceGatewayReport: Hashable, Sendable {
       failure: object.status["failure"]?.string ?? "",
       isSilent: object.status["silent"]?.bool ?? false, reported: reported)
     plan = object.status["plan"]?.string
+    lostNodes = (object.status["lostNodes"]?.array ?? []).compactMap { IPAddress($0.string ?? "") }
     services = (object.status["services"]?.array ?? []).prefix(ServiceBytes.limit).compactMap {
       ServiceBytes($0, slice: slice)
     }
@@ -128,7 +131,7 @@ public struct SliceGatewayReport: Hashable, Sendable {
 
   /// The values whose changes have to be reported at once.
   public var urgent: [String] {
-    [pod, failure, plan ?? "", "\(isSilent)", "\(hasLargeFrames)"]
+    [pod, failure, plan ?? "", "\(isSilent)", "\(hasLargeFrames)", "\(lostNodes)"]
       + tunnels.map { "\($0.remote)/\($0.replica)=\($0.state)" }
   }
 
@@ -152,6 +155,7 @@ public struct SliceGatewayReport: Hashable, Sendable {
       "pod": .string(pod), "listen": .string(listen), "reported": .string(reported),
       "up": .string("\(up)/\(shown.count)"), "silent": .bool(isSilent),
       "plan": plan.map { .string($0) },
+      "lostNodes": lostNodes.isEmpty ? nil : .array(lostNodes.map { .string("\($0)") }),
       "services": services.isEmpty ? nil : .array(services.prefix(ServiceBytes.limit).map(\.json)),
       "failure": failure.isEmpty ? nil : .string(String(failure.prefix(1024))),
       "roundTrip": trips.max().map { .string(Self.time($0)) },

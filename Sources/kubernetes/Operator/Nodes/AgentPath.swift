@@ -21,6 +21,10 @@ struct AgentPath: PathPlanner {
   /// The nodes that have copies.
   private var copying: Set<String> = []
 
+  /// The nodes with a Pod of a slice that is no source yet.
+  private var expecting: Set<String> = []
+  private var hasClosedDoors = false
+
   init(cluster: String, fillsCopies: Bool) {
     self.fillsCopies = fillsCopies
     tables = TablePlanner(cluster: cluster)
@@ -79,6 +83,8 @@ struct AgentPath: PathPlanner {
     let old = (hasTables, isLeavingTables)
     hasTables = pass.objects.isServed(.nodeTables) && pass.objects.isComplete(.nodeTables)
     isLeavingTables = pass.objects[home]?.annotations[ObjectNames.nodeCopies] != nil
+    let isClosed = hasTables && pass.services.doors.values.contains { !$0.isOpen }
+    if exchange(&hasClosedDoors, with: isClosed) != isClosed { out.formUnion(.only(expecting)) }
     let isNew = hasTables && !old.0
     if hasTables, tables.begin(pass, isNew: isNew, diversions, changed: diverted) { return .all }
     return old == (hasTables, isLeavingTables) ? out : .all
@@ -86,6 +92,7 @@ struct AgentPath: PathPlanner {
 
   mutating func begin(_ place: String, _ pass: NodePass) -> Bool {
     named.begin(place)
+    expecting.remove(place)
     guard copiesAll || Self.hasOlderFeed(place, pass) else {
       copying.remove(place)
       return false
@@ -114,7 +121,10 @@ struct AgentPath: PathPlanner {
     named.find(in: slice, on: place, pass)
   }
 
-  func complete(_ part: inout SlicePart, at place: String) {
+  mutating func complete(_ part: inout SlicePart, at place: String) {
+    // Without a closed door it would be a write for nothing.
+    if part.expectsSources { expecting.insert(place) }
+    if !hasClosedDoors { part.expectsSources = false }
     if copying.contains(place) {
       part.diversions = diversions.copies(of: part.name, for: place)
     } else {

@@ -17,6 +17,7 @@ struct ClusterLayout: Sendable {
     /// Ascending by replica.
     var gateways: [Gateway]
     var tunnelMTU: Int
+    var traffic: SliceTraffic
 
     /// Returns true if a Pod can send into the slice from this address.
     func admits(_ address: IPAddress) -> Bool {
@@ -112,7 +113,8 @@ struct ClusterLayout: Sendable {
         name: slice.name, overlay: network.overlay, cidr: cidr, ipv6Cidr: network.ipv6Cidr,
         block: block, furtherBlocks: slice.member(cluster)?.furtherBlocks ?? [], network: number,
         namespaces: namespaces.filter { $0.value == slice.name }.keys.sorted(),
-        gateways: gateways(of: slice.name, in: block), tunnelMTU: frames.mtu(of: slice.name))
+        gateways: gateways(of: slice.name, in: block), tunnelMTU: frames.mtu(of: slice.name),
+        traffic: slice.traffic)
     }
   }
 

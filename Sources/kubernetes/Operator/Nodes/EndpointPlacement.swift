@@ -56,6 +56,10 @@ struct EndpointPlacement: Sendable {
 
   func endpoints(of service: ServiceName) -> [PlacedEndpoint] { endpoints[service] ?? [] }
 
+  var services: [ServiceName] { Array(endpoints.keys) }
+
+  func services(on node: String) -> Set<ServiceName> { servicesByNode[node] ?? [] }
+
   /// Places the endpoints of the services that changed.
   ///
   /// - Parameter mayMove: true if Pods or Nodes changed.

@@ -9,6 +9,8 @@ public struct NodeAcknowledgement: Hashable, Sendable {
   public var unserved: [String: String]
   /// Whether the feed that confirmed `generation` reads NodeTables.
   public var readsTables: Bool
+  /// The agent's `ProbeResults`; `nil` if it probes nothing.
+  public var probes: JSON?
 
   public init(generation: Int64?, unserved: [String: String] = [:], readsTables: Bool = true) {
     self.readsTables = readsTables && generation != nil
@@ -21,6 +23,7 @@ public struct NodeAcknowledgement: Hashable, Sendable {
     let generation = network.status["observedGeneration"]?.integer
     self.init(
       generation: generation, readsTables: network.status["tableGeneration"]?.integer == generation)
+    if readsTables, network.status["probes"]?.members != nil { probes = network.status["probes"] }
     for entry in network.status["unserved"]?.array ?? [] {
       if let slice = entry["slice"]?.string { unserved[slice] = entry["reason"]?.string ?? "" }
     }
@@ -34,7 +37,7 @@ public struct NodeAcknowledgement: Hashable, Sendable {
     return [
       "observedGeneration": generation.map(JSON.integer) ?? .null,
       "tableGeneration": generation.flatMap { readsTables ? .integer($0) : nil } ?? .null,
-      "unserved": entries.isEmpty ? .null : .array(entries),
+      "unserved": entries.isEmpty ? .null : .array(entries), "probes": probes ?? .null,
     ]
   }
 

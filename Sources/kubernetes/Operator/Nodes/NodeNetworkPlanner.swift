@@ -46,6 +46,8 @@ public struct NodeNetworkPlanner: Sendable {
   /// The NodeNetworks whose outstanding request takes an endpoint from clients.
   private(set) var removals: Set<ObjectID> = []
 
+  private(set) var probes = ProbeReports()
+
   private var path: any PathPlanner
   private var layout: ClusterLayout
   private var places = PlaceAddresses()
@@ -126,10 +128,12 @@ public struct NodeNetworkPlanner: Sendable {
   ///   - changed: the objects that changed since the last call.
   ///   - services: the planner of services, after its own `plan` of this pass.
   ///   - outdated: the slices whose definition is an old one, each with the namespaces that it lacks.
+  ///   - lostNodes: see `GatewayOperator.lostNodes`.
   /// - Returns: all outstanding requests for NodeNetworks.
   mutating func plan(
     _ plan: ClusterPlan, _ objects: ClusterObjects, changed: Changes<ObjectID>,
-    services: ServicePlanner, outdated: [String: Set<String>], now: Instant
+    services: ServicePlanner, outdated: [String: Set<String>],
+    lostNodes: [String: Set<IPAddress>] = [:], now: Instant
   ) -> [ObjectDiffer.Action] {
     guard Self.isReadable(objects) else {
       isStale = true
@@ -160,13 +164,13 @@ public struct NodeNetworkPlanner: Sendable {
         pods: layout.pods, hosts: layout.hosts, away: layout.away, namespaces: layout.namespaces,
         inherited: inherited))
     touched.formUnion(.only(Set((difference.added + difference.removed).map(\.endpoint.node))))
-    planPlaces(
-      touched, difference,
-      NodePass(
-        plan: plan, objects: objects, changed: changed, services: services, outdated: outdated,
-        layout: layout, placement: placement, written: written, rules: access.rules,
-        hasOtherDestinations: access.hasOtherDestinations, hasSliceChanges: hasSliceChanges,
-        now: now))
+    let pass = NodePass(
+      plan: plan, objects: objects, changed: changed, services: services, outdated: outdated,
+      layout: layout, placement: placement, written: written, rules: access.rules,
+      hasOtherDestinations: access.hasOtherDestinations, hasSliceChanges: hasSliceChanges,
+      lostNodes: lostNodes, isWriter: isWriter, now: now)
+    planPlaces(touched, difference, pass)
+    probes.update(pass, moved: difference, underlays: places.underlays)
     return actions.sorted { $0.key < $1.key }.flatMap(\.value)
   }
 
@@ -327,11 +331,18 @@ public struct NodeNetworkPlanner: Sendable {
     part.endpoints = here.map { [overlay = part.overlay] in
       SlicePart.Endpoint($0, overlay, source: named.sources[$0.endpoint.address])
     }
+    // The CRDs are upgraded together, and the API server refuses a field that its schema lacks.
+    for index in here.indices
+    where !slice.traffic.probes(here[index].endpoint.service) && pass.objects.isServed(.nodeTables)
+    {
+      part.endpoints[index].isProbed = false
+    }
     part.access = access.filter(
       of: slice.name, part.overlay, pods: callers, endpoints: here.map(\.endpoint),
       hasDestinations: hasDestinations
     ) { path.addresses(ofHost: $0, in: layout) }
     if let old = inheritedFilters.parts[place]?[slice.name] { part.access?.addOutbound(of: old) }
+    part.expectsSources = !named.waiting.isEmpty || callers.contains(where: \.pod.addresses.isEmpty)
     path.complete(&part, at: place)
     return part
   }

@@ -44,7 +44,7 @@ protocol PathPlanner: Sendable {
   mutating func begin(_ place: String, _ pass: NodePass) -> Bool
   mutating func members(of slice: ClusterLayout.Slice, at place: String, _ pass: NodePass)
     -> NodeMembers.Found
-  func complete(_ part: inout SlicePart, at place: String)
+  mutating func complete(_ part: inout SlicePart, at place: String)
   /// - Parameter spec: `nil` if the place is gone.
   mutating func complete(_ spec: inout NodeNetworkSpec?, at place: String)
   /// Ends a pass, after all its places.
@@ -73,5 +73,9 @@ struct NodePass {
   var hasOtherDestinations: Bool
   /// True if more than Pods and services may have changed.
   var hasSliceChanges: Bool
+  /// See `GatewayOperator.lostNodes`.
+  var lostNodes: [String: Set<IPAddress>]
+  /// True if this peer writes the objects.
+  var isWriter: Bool
   var now: Instant
 }

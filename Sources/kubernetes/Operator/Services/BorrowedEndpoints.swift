@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// Plans the EndpointSlices that give a user's Service, or a stand-in, the endpoints of other clusters.
@@ -9,7 +10,8 @@ internal import Slices
 /// are, for the same readers. `ServiceIndex` of every release keeps them out of exports.
 ///
 /// Every client of the Service gets what is listed, and only Pods of the slice reach other clusters. So borrowed endpoints
-/// stay out of kube-proxy's choice while an own Pod serves, and diversions carry out the traffic policy.
+/// stay out of kube-proxy's choice while an own Pod serves, and diversions carry out the traffic policy. A front door lifts
+/// that limit.
 struct BorrowedEndpoints {
   struct Input {
     /// The Service that borrows.
@@ -47,6 +49,7 @@ struct BorrowedEndpoints {
 
   private(set) var desired: [DesiredObject] = []
   private(set) var diversions: [Diversion] = []
+  private(set) var door: NodeDoor?
   /// The Service's ports that no other cluster exports, such as `80/TCP`.
   private(set) var unmatched: [String] = []
   private(set) var statements: Set<EventRecorder.Statement> = []
@@ -81,6 +84,7 @@ struct BorrowedEndpoints {
       for index in ports.indices { planPort(index) }
     }
     desired += endpointSlices
+    planDoor()
   }
 
   /// Returns the export's port with the same number, or else with the same name. The import has only the older of two
@@ -131,7 +135,63 @@ struct BorrowedEndpoints {
   private var sharesLoad: Bool {
     isRouted
       ? !input.own.hasDirectBalancer
-      : input.own.annotations[ObjectNames.span] == "true" && !input.own.isReachedFromOutside
+      : hasDoor
+        || (input.own.annotations[ObjectNames.span] == "true" && !input.own.isReachedFromOutside)
+  }
+
+  // MARK: The front door
+
+  private var hasDoor: Bool { input.own.wantsFrontDoor && !isRouted && doorObstacle == nil }
+
+  private var doorObstacle: String? {
+    if !input.slice.traffic.allowsFrontDoors {
+      return "slice \(input.slice.name) lacks traffic.frontDoor"
+    }
+    if input.gateways != nil { return "this cluster has no node agents" }
+    if isProxyReplaced { return "Cilium replaces kube-proxy" }
+    if input.own.hasDirectBalancer { return "the cloud sends straight to Pods" }
+    return namespaceLabels[ObjectNames.slice] == input.slice.name
+      ? nil : "namespace \(name.namespace) lacks the label \(ObjectNames.slice)=\(input.slice.name)"
+  }
+
+  private var namespaceLabels: [String: String] {
+    input.parts.objects[ObjectID(.namespaces, ObjectKey(name: name.namespace))]?.labels ?? [:]
+  }
+
+  /// An open door has all endpoints of other clusters, so that nodes know each before a client is given it. Without one,
+  /// nodes refuse outside clients while the user's Service has no Pod.
+  private mutating func planDoor() {
+    guard !isRouted else { return }
+    if input.own.wantsFrontDoor, let reason = doorObstacle {
+      statements.insert(OutsideClients.closedDoor(of: input.own, because: reason))
+    } else if hasDoor, let reason = input.own.needsOwnPods {
+      let note =
+        "the clients of its load balancer and node ports do not reach other clusters. \(reason)"
+      statements.insert(OutsideClients.limitedDoor(of: input.own, note))
+    }
+    let isEmpty = !input.own.isStandIn && !ownEndpoints.contains(where: \.ready)
+    guard input.gateways == nil, hasDoor || isEmpty else { return }
+    var (listed, others) = ([NodeDoor.Target](), [NodeDoor.Target]())
+    for export in remote {
+      for port in ports.compactMap({ Self.match($0, in: export) }) {
+        for endpoint in export.endpoints {
+          guard let number = dialled(port, endpoint, export) else { continue }
+          let target = NodeDoor.Target(IPEndpoint(endpoint.address, port: number), port.transport)
+          if backends[endpoint.address] != nil {
+            listed.append(target)
+          } else {
+            others.append(target)
+          }
+        }
+      }
+    }
+    guard hasDoor || !listed.isEmpty else { return }
+    let targets = (listed + others).prefix(NodeDoor.targetLimit)
+    door = NodeDoor(service: name, isOpen: hasDoor, targets: Set(targets))
+    guard hasDoor, listed.count > NodeDoor.targetLimit else { return }
+    let note =
+      "a front door holds \(NodeDoor.targetLimit) ports of endpoints, and outside clients do not reach the rest"
+    statements.insert(OutsideClients.limitedDoor(of: input.own, note))
   }
 
   // MARK: A Service with a ClusterIP
@@ -147,8 +207,7 @@ struct BorrowedEndpoints {
   /// True if diversions take effect. Feeds pass on only those of labelled namespaces, and Istio's proxies call ready
   /// endpoints instead of the ClusterIP.
   private var canDivert: Bool {
-    let labels =
-      input.parts.objects[ObjectID(.namespaces, ObjectKey(name: name.namespace))]?.labels ?? [:]
+    let labels = namespaceLabels
     let hasMesh = labels["istio-injection"] == "enabled" || labels["istio.io/rev"] != nil
     return input.gateways == nil && !isRouted && !isProxyReplaced && !hasMesh
       && labels[ObjectNames.slice] == input.slice.name
@@ -165,7 +224,7 @@ struct BorrowedEndpoints {
 
   private mutating func planPort(_ index: Int) {
     let port = ports[index]
-    let exports = remote.filter { Self.match(port, in: $0) != nil }
+    let exports = remote.compactMap { Self.match(port, in: $0).map($0.forClients(of:)) }
     if exports.isEmpty { unmatched.append("\(port.number ?? 0)/\(port.transport)") }
     guard !exports.isEmpty || affinitySeconds != nil else { return }
     let ready = ownTargets(index, where: \.isReady)
@@ -223,7 +282,7 @@ struct BorrowedEndpoints {
           slice: input.slice.name, address: address, transport: transport, port: number,
           permille: near.isEmpty ? 1000 : permille,
           affinitySeconds: affinitySeconds, targets: far, holders: kept.sorted(),
-          local: sharesLoad && !far.isEmpty ? near : [], isHandover: near.isEmpty,
+          local: sharesLoad && !hasDoor && !far.isEmpty ? near : [], isHandover: near.isEmpty,
           isOnlyForSessions: isLasting && (near.isEmpty || far.isEmpty)))
     }
   }

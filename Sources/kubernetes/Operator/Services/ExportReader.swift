@@ -183,6 +183,7 @@ public struct ExportReader: Sendable {
     traits.trafficDistribution = service.trafficDistribution ?? ""
     let family = families[slice]
     traits.ipFamilies = family.map { [$0] } ?? Self.families(service, parts)
+    traits.outside = service.outsideReach
     traits.labels = export.exportedLabels
     traits.annotations = export.exportedAnnotations
     let size = (Array(traits.labels) + Array(traits.annotations))

@@ -51,11 +51,10 @@ struct ImportedEndpoints {
         endpoint.ready && !offer.addresses.contains(endpoint.address)
       }
       if !offer.selected.isEmpty {
-        let spares = all.filter(isSpare).map(\.address)
-        out +=
-          offer.selected.contains { $0.transport == .udp }
-          ? objects(source, all, offer.selected, spares: Set(spares))
-          : objects(source, all.filter { !isSpare($0) }, offer.selected)
+        let hasFlows = offer.selected.contains { $0.transport == .udp }
+        let spares = hasFlows ? offer.holders.subtracting(offer.addresses) : []
+        let listed = all.filter { !isSpare($0) || spares.contains($0.address) }
+        out += objects(source, listed, offer.selected, spares: spares)
       }
       if !offer.others.isEmpty || offer.selected.isEmpty {
         out += objects(source, all, offer.others, isHidden: true)
@@ -80,7 +79,9 @@ struct ImportedEndpoints {
           let target = IPEndpoint(endpoint.address, port: Self.dialled(port, translated))
           if offer.addresses.contains(endpoint.address) {
             found[key, default: ([], [])].targets.insert(target)
-          } else if port.transport == .udp || affinitySeconds != nil {
+          } else if offer.holders.contains(endpoint.address),
+            port.transport == .udp || affinitySeconds != nil
+          {
             found[key, default: ([], [])].spares.insert(target)
           }
         }
@@ -124,6 +125,8 @@ struct ImportedEndpoints {
     var others: [ServicePort] = []
     /// The addresses of the exporter's selected endpoints.
     var addresses: Set<IPAddress> = []
+    /// The addresses of those that keep their sessions.
+    var holders: Set<IPAddress> = []
     /// True if the exporter is unreachable, and stays in use because no other exporter is left.
     var isKept = false
   }
@@ -152,13 +155,17 @@ struct ImportedEndpoints {
         }
       }
       var choice = service
-      choice.exports = zip(service.exports, offered).filter { $0.1 != nil }.map(\.0)
+      choice.exports = zip(service.exports, offered).filter { $0.1 != nil }.map {
+        $0.0.forClients(of: port)
+      }
       let selection = EndpointSelection(choice, in: slice, reachability: reachability)
       for case (let export, let port?) in zip(service.exports, offered) {
         if selection.shares.contains(where: { $0.cluster == export.cluster }) {
           out[export.cluster]?.addresses.formUnion(
             selection.endpoints(of: export.cluster, among: export.endpoints, keeping: kept).map(
               \.address))
+          out[export.cluster]?.holders.formUnion(
+            selection.holders(in: export.cluster, among: export.endpoints).map(\.address))
           out[export.cluster]?.selected.append(port)
         } else {
           out[export.cluster]?.others.append(port)

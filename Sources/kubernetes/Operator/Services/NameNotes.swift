@@ -115,6 +115,12 @@ struct NameNotes {
     case "true"?: if let obstacle { doesNotSpan(obstacle) }
     case let other?: doesNotSpan("\(ObjectNames.span) is \"\(other)\"; \(expected)")
     }
+    if let have = input.have, let wish = have.annotations[ObjectNames.frontDoor], wish != "false" {
+      let refusal =
+        have.annotations[ObjectNames.span] == "false" ? "it has \(ObjectNames.span)=false" : nil
+      let reason = wish == "true" ? obstacle ?? refusal : "its value is \"\(wish)\"; \(expected)"
+      if let reason { statements.insert(OutsideClients.closedDoor(of: have, because: reason)) }
+    }
     if let other = input.namespace?.standInWish(for: input.name.name), input.wish == nil {
       warn("InvalidLabel", "the namespace's label \(label) is \"\(other)\"; \(expected)")
     }

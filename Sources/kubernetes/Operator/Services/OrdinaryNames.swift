@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// Plans what `dns.ordinaryNames` adds to an import: a stand-in where the cluster has no Service of the import's name, and
@@ -45,6 +46,7 @@ struct OrdinaryNames: Sendable {
     var dropsAlias = false
     var desired: [DesiredObject] = []
     var diversions: [Diversion] = []
+    var door: NodeDoor?
     var statements: Set<EventRecorder.Statement> = []
   }
 
@@ -218,7 +220,7 @@ struct OrdinaryNames: Sendable {
     let (name, now) = (input.parts.service, input.planning.now.milliseconds)
     guard let have, !have.isExternalName, !have.isOurs || have.isTakenStandIn else { return nil }
     if let wish = have.annotations[ObjectNames.span] { return wish == "true" ? have : nil }
-    if input.parts.index.isExported(name) { return have }
+    if input.parts.index.isExported(name) || have.wantsFrontDoor { return have }
     guard let start = memories[name]?.takenAt,
       (start..<start + Self.graceMilliseconds).contains(now)
     else { return nil }
@@ -296,7 +298,9 @@ struct OrdinaryNames: Sendable {
         own: own, imported: imported, slice: slice, reachability: reachability,
         owner: ObjectID(planning.imports, own.key), parts: input.parts,
         gateways: gateways?.targets(of: input.gatewayImports)))
-    (plan.desired, plan.diversions) = (borrowed.desired, borrowed.diversions)
+    (plan.desired, plan.diversions, plan.door) = (
+      borrowed.desired, borrowed.diversions, borrowed.door
+    )
     plan.statements.formUnion(borrowed.statements)
     guard isShared, !borrowed.unmatched.isEmpty else { return }
     notes.doesNotSpan(
@@ -338,10 +342,4 @@ extension K8s.Service {
 
   /// True for an alias of `dns.clusterLocal` over which no user has applied a Service.
   var isUntakenAlias: Bool { isOurs && isExternalName && ports.isEmpty && !hasSelector }
-
-  /// True if clients outside of the cluster reach the Service through its nodes or a load balancer.
-  var isReachedFromOutside: Bool {
-    ["NodePort", "LoadBalancer"].contains(object.spec["type"]?.string ?? "")
-      || object.spec["externalIPs"]?.array?.isEmpty == false || hasDirectBalancer
-  }
 }

@@ -1,13 +1,29 @@
+internal import Base
 internal import Kubernetes
+internal import Slices
 
-/// What the owner of a Service has to know about its clients outside of the slice, which reach no borrowed endpoint.
+/// What the owner of a Service has to know about its clients outside of the slice.
 enum OutsideClients {
   static func unserved(by service: K8s.Service) -> EventRecorder.Statement {
-    EventRecorder.Statement(
+    let cure =
+      service.needsOwnPods ?? (service.wantsFrontDoor ? "Its front door is closed" : nil)
+    let advice =
+      cure.map { "\($0). Run a Pod of it here, or send those clients to another cluster" }
+      ?? "Annotate it with \(ObjectNames.frontDoor)=true, or run a Pod of it here"
+    return EventRecorder.Statement(
       service.object, .services, isWarning: true, reason: "OutsideClientsUnserved",
       note: "only other clusters serve this Service, and the clients of its load balancer, node "
-        + "ports and external IPs cannot reach them. Run a Pod of it here, or send those clients "
-        + "to another cluster")
+        + "ports and external IPs cannot reach them. \(advice)")
+  }
+
+  static func closedDoor(of service: K8s.Service, because reason: String) -> EventRecorder.Statement
+  {
+    limitedDoor(of: service, "\(ObjectNames.frontDoor) has no effect, because \(reason)")
+  }
+
+  static func limitedDoor(of service: K8s.Service, _ note: String) -> EventRecorder.Statement {
+    EventRecorder.Statement(
+      service.object, .services, isWarning: true, reason: "FrontDoorLimited", note: note)
   }
 
   static func remoteMembers(of service: K8s.Service) -> EventRecorder.Statement {
@@ -19,7 +35,36 @@ enum OutsideClients {
 }
 
 extension K8s.Service {
-  /// True if Google's load balancers send straight to the Pods. Their controller refuses a ready endpoint without a
-  /// node (kubernetes/ingress-gce, `pkg/neg/syncers/utils.go`).
-  var hasDirectBalancer: Bool { annotations["cloud.google.com/neg-status"] != nil }
+  var wantsFrontDoor: Bool { annotations[ObjectNames.frontDoor] == "true" }
+
+  /// True if clients outside of the cluster reach the Service through its nodes or a load balancer.
+  var isReachedFromOutside: Bool {
+    ["NodePort", "LoadBalancer"].contains(object.spec["type"]?.string ?? "")
+      || object.spec["externalIPs"]?.array?.isEmpty == false || hasDirectBalancer
+  }
+
+  /// True if a cloud's load balancers send straight to the Pods. Google's controller refuses a ready endpoint without a
+  /// node (kubernetes/ingress-gce, `pkg/neg/syncers/utils.go`), and Amazon's skips one without a Pod
+  /// (kubernetes-sigs/aws-load-balancer-controller, `pkg/backend/endpoint_resolver.go`).
+  var hasDirectBalancer: Bool {
+    let types = [
+      "service.beta.kubernetes.io/aws-load-balancer-nlb-target-type",
+      "alb.ingress.kubernetes.io/target-type",
+    ]
+    return annotations["cloud.google.com/neg-status"] != nil
+      || types.contains { annotations[$0] == "ip" }
+      || annotations["service.beta.kubernetes.io/aws-load-balancer-type"] == "nlb-ip"
+  }
+
+  /// The reason why no front door helps the clients of its load balancer, as a sentence without its full stop.
+  var needsOwnPods: String? {
+    if hasDirectBalancer { return "Its cloud sends them straight to Pods" }
+    return object.spec["externalTrafficPolicy"] == "Local"
+      ? "With externalTrafficPolicy: Local they get only the Pods of the node that they reach" : nil
+  }
+
+  /// See `ServiceExport.outside`.
+  var outsideReach: OutsideReach? {
+    wantsFrontDoor && needsOwnPods == nil ? .frontDoor : isReachedFromOutside ? .local : nil
+  }
 }

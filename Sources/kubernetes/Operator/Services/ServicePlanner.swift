@@ -1,5 +1,6 @@
 public import Base
 public import Kubernetes
+internal import NodeObjects
 public import Slices
 
 /// Keeps the plans of all services, and recomputes only the plans that a change affects.
@@ -66,6 +67,8 @@ public struct ServicePlanner: Sendable {
   private(set) var gatewayImports: [ServiceName: [GatewayImport]] = [:]
   /// The connections to users' Services that nodes have to divert to other clusters.
   private(set) var diversions: [ServiceName: [Diversion]] = [:]
+  /// What nodes do with the outside clients of users' Services.
+  private(set) var doors: [ServiceName: NodeDoor] = [:]
   /// The time after the last `plan` at which a plan changes by itself.
   public private(set) var recheckAfter: Duration?
   private var gateways = GatewayEndpoints()
@@ -387,6 +390,7 @@ public struct ServicePlanner: Sendable {
         isFirst: !hasPlanned),
       quotas: &quotas)
     diversions[service] = plan.diversions.isEmpty ? nil : plan.diversions
+    doors[service] = plan.door
     if !plan.statements.isEmpty { statements[service, default: []].formUnion(plan.statements) }
     return plan
   }

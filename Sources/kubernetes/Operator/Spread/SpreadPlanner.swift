@@ -92,15 +92,23 @@ struct SpreadPlanner: Sendable {
             + "a label of that name stays", isWarning: false)
       }
       if status.hold == nil, status.spread.replicas > 0,
-        let service = reader.entrance(of: K8s.Deployment(object)),
+        let service = reader.entrance(
+          of: K8s.Deployment(object), in: plan.view.slices[status.slice]),
         reader.target(of: object.key, in: objects).type == .workloads,
         status.shares.asked(of: cluster) == 0
       {
-        let cure = own.isDrained ? "End the drain" : "Give this cluster a share with perCluster.min"
+        guard !reader.keepsOnePod(K8s.Deployment(object)) else {
+          let note =
+            "one Pod stays at a share of 0, because a cloud sends the clients of the Service \(service) straight to Pods"
+          say("SpreadKeepsPod", note, isWarning: false)
+          continue
+        }
+        let cure = own.isDrained ? "end the drain" : "give this cluster a share with perCluster.min"
         say(
           "SpreadEmptiesService",
           "a share of 0 leaves the Service \(service) without these Pods, and its outside clients do not reach other "
-            + "clusters. \(cure), or send those clients elsewhere.", isWarning: true)
+            + "clusters. Give it a front door, \(cure), or send those clients elsewhere.",
+          isWarning: true)
       }
     }
     return out

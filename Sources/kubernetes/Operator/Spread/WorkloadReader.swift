@@ -49,13 +49,19 @@ struct WorkloadReader: Sendable {
   /// Helm puts this annotation on the objects of a release.
   static let helmRelease = "meta.helm.sh/release-name"
 
+  private struct Entrance: Sendable {
+    var selector: [String: String]
+    var hasDoor: Bool
+    var isDirect: Bool
+  }
+
   /// The autoscaler of each Deployment that has one.
   private var autoscalers: [ObjectKey: ObjectKey] = [:]
   /// The number of unschedulable Pods of each Deployment.
   private var unschedulable: [ObjectKey: Int] = [:]
   private var lackingClaims: Set<ObjectKey> = []
-  /// The selectors of the Services with outside clients, keyed by namespace and name.
-  private var entrances: [String: [String: [String: String]]] = [:]
+  /// The Services with outside clients, keyed by namespace and name.
+  private var entrances: [String: [String: Entrance]] = [:]
 
   mutating func update(_ objects: ClusterObjects, changed: Changes<ObjectID>) {
     if changed.contains(where: { $0.type == .autoscalers }) {
@@ -76,18 +82,33 @@ struct WorkloadReader: Sendable {
     for id in changed.elements(or: Set(objects.all(.services).map { ObjectID(.services, $0.key) }))
     where id.type == .services {
       entrances[id.key.namespace, default: [:]][id.key.name] = objects.get(K8s.Service.self, id.key)
-        .flatMap {
-          $0.isReachedFromOutside && $0.hasSelector ? $0.object.spec["selector"]?.texts : nil
+        .flatMap { service in
+          guard let reach = service.outsideReach, service.hasSelector else { return nil }
+          return Entrance(
+            selector: service.object.spec["selector"]?.texts ?? [:], hasDoor: reach == .frontDoor,
+            isDirect: service.hasDirectBalancer)
         }
       if entrances[id.key.namespace]?.isEmpty == true { entrances[id.key.namespace] = nil }
     }
   }
 
-  /// Returns the name of the first Service through which outside clients reach a Deployment's Pods.
-  func entrance(of deployment: K8s.Deployment) -> String? {
+  private func entrances(of deployment: K8s.Deployment) -> [String: Entrance] {
     let labels = deployment.podLabels
-    return entrances[deployment.namespace]?.filter { $0.value.allSatisfy { labels[$0] == $1 } }.keys
-      .min()
+    return entrances[deployment.namespace]?.filter {
+      $0.value.selector.allSatisfy { labels[$0] == $1 }
+    } ?? [:]
+  }
+
+  /// Returns the name of the first Service whose outside clients need a Deployment's Pods in this cluster.
+  func entrance(of deployment: K8s.Deployment, in slice: SliceView?) -> String? {
+    entrances(of: deployment).filter {
+      !$0.value.hasDoor || slice?.traffic.allowsFrontDoors != true
+    }.keys.min()
+  }
+
+  /// Returns true if a cloud sends straight to a Deployment's Pods. No front door helps then, so a spread keeps one.
+  func keepsOnePod(_ deployment: K8s.Deployment) -> Bool {
+    entrances(of: deployment).values.contains(where: \.isDirect)
   }
 
   /// Returns the object that has the count: the autoscaler, unless there is none or 0 replicas have turned it off ("Implicit
@@ -121,7 +142,8 @@ struct WorkloadReader: Sendable {
     // The status lags behind a count that was just lowered.
     (out.count, out.ready) = (out.replicas, min(out.replicas, Int(deployment.availableReplicas)))
     out.readyDelay = .seconds(deployment.minReadySeconds)
-    out.hasOutsideClients = entrance(of: deployment) != nil
+    out.hasOutsideClients = !entrances(of: deployment).isEmpty
+    if keepsOnePod(deployment) { out.leastCount = min(1, out.count) }
     addPods(of: deployment, to: &out)
     let target = target(of: key, in: objects)
     out.target = objects[target]?.uid ?? ""

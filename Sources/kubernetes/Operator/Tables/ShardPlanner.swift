@@ -8,6 +8,8 @@ enum TableEntry: Hashable, Sendable {
   case node(Neighbour)
   case remote(RemoteEndpoint)
   case diversion(NodeDiversion)
+  case fallback(NodeFallback)
+  case door(NodeDoor)
 
   /// The hash of what stays while the entry changes, so that it stays in its shard.
   ///
@@ -19,6 +21,9 @@ enum TableEntry: Hashable, Sendable {
       case .remote(let remote): (remote.service, "\(remote.address)")
       case .diversion(let diversion):
         (diversion.service, "\(diversion.clusterIP) \(diversion.transport.rawValue)")
+      case .fallback(let fallback):
+        (fallback.service, "\(fallback.port) \(fallback.transport.rawValue)")
+      case .door(let door): (door.service, "door")
       }
     let (own, ownBits) = (StableHash.of(identity), UInt64.max >> 12)
     return service.map { StableHash.of("\($0)") & ~ownBits | own & ownBits } ?? own
@@ -29,6 +34,8 @@ enum TableEntry: Hashable, Sendable {
     case .node(let node): node.json
     case .remote(let remote): remote.json
     case .diversion(let diversion): diversion.json
+    case .fallback(let fallback): fallback.json
+    case .door(let door): door.json
     }
   }
 
@@ -47,6 +54,8 @@ struct ShardPlanner: Sendable {
     case node(String)
     case remotes(ServiceName)
     case diversions(ServiceName)
+    case fallbacks(ServiceName)
+    case door(ServiceName)
   }
 
   private struct Item: Sendable {
@@ -64,6 +73,10 @@ struct ShardPlanner: Sendable {
   let slice: String
   var revision = "" {
     didSet { if revision != oldValue { dirty.formUnion(buckets.keys) } }
+  }
+  /// True if shards keep the fallbacks and the doors that are written.
+  var keepsWritten = false {
+    didSet { if keepsWritten != oldValue { dirty.formUnion(buckets.keys) } }
   }
   private var groups: [Group: Set<TableEntry>] = [:]
   /// The entries, keyed by the numbers of the written shards and of the gaps between them.
@@ -158,10 +171,12 @@ struct ShardPlanner: Sendable {
   }
 
   /// Compares the shards that may differ.
-  mutating func plan(_ objects: ClusterObjects) {
+  mutating func plan(_ objects: ClusterObjects, _ tables: NodeTables) {
     for number in exchange(&dirty, with: []) {
       guard let bucket = buckets[number] else { continue }
-      let found = ObjectDiffer.actions(shards(number, bucket), observed: objects, managed: [])
+      let kept = keepsWritten ? tables.shards[slice]?[number] : nil
+      let found = ObjectDiffer.actions(
+        shards(number, bucket, keeping: kept), observed: objects, managed: [])
       actions[number] = found.isEmpty ? nil : found
       if found.isEmpty { urgent.remove(number) }
     }
@@ -174,7 +189,9 @@ struct ShardPlanner: Sendable {
     ObjectKey(name: TableShard.name(number, of: slice))
   }
 
-  private func shards(_ number: Int, _ bucket: Bucket) -> [DesiredObject] {
+  private func shards(_ number: Int, _ bucket: Bucket, keeping kept: TableShard? = nil)
+    -> [DesiredObject]
+  {
     if bucket.values.reduce(0, { $0 + $1.weight }) > Self.limit,
       2 * number < TableShard.numberLimit
     {
@@ -183,11 +200,14 @@ struct ShardPlanner: Sendable {
       }
     }
     var shard = TableShard(slice: slice, number: number, revision: revision)
+    (shard.fallbacks, shard.doors) = (kept?.fallbacks ?? [], kept?.doors ?? [])
     for (entry, _) in bucket.sorted(by: { ($0.1.hash, $0.1.digest) < ($1.1.hash, $1.1.digest) }) {
       switch entry {
       case .node(let node): shard.nodes.append(node)
       case .remote(let remote): shard.remotes.append(remote)
       case .diversion(let diversion): shard.diversions.append(diversion)
+      case .fallback(let fallback): shard.fallbacks.append(fallback)
+      case .door(let door): shard.doors.append(door)
       }
     }
     return [

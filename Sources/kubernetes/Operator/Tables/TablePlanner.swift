@@ -24,10 +24,17 @@ struct TablePlanner: Sendable {
     var isFiltered = false
     /// The services that have diversions in it.
     var diverted: Set<ServiceName> = []
+    /// The number of endpoints in the fallbacks of each service, and of all.
+    var fallbackSizes: [ServiceName: Int] = [:]
+    var fallbackSize = 0
+    /// The services that have a door in it.
+    var doors: Set<ServiceName> = []
   }
 
   /// The most endpoints in one list of a diversion.
   private static let listLimit = 4_096
+  /// The most endpoints in the fallbacks of a slice. Every node keeps them in memory.
+  private static let fallbackLimit = 65_536
 
   private let cluster: String
   private var written = NodeTables()
@@ -83,6 +90,7 @@ struct TablePlanner: Sendable {
       for service in examined.union(inherited) {
         updateDiversions(of: service, &table, of: name, diversions, pass)
       }
+      updateLeadersEntries(&table, of: name, isWhole: isWhole, pass)
       tables[name] = table
     }
     return concernsAll
@@ -137,6 +145,45 @@ struct TablePlanner: Sendable {
     table.shards.set(own.map(TableEntry.diversion), for: .diversions(service))
   }
 
+  /// Fallbacks and doors depend on a peer's own round trips and history, so a follower takes the leader's for right.
+  private func updateLeadersEntries(
+    _ table: inout Table, of name: String, isWhole: Bool, _ pass: NodePass
+  ) {
+    let keeps = !pass.isWriter || pass.outdated[name] != nil
+    let isToggled = exchange(&table.shards.keepsWritten, with: keeps) != keeps
+    guard !keeps || isToggled else { return }
+    let slice = pass.plan.view.slices[name]
+    var services = pass.services.planned
+    if isWhole || isToggled {
+      services.formUnion((slice?.services.map(\.service) ?? []) + table.fallbackSizes.keys)
+      services.formUnion(table.doors)
+    }
+    for service in services.sorted() {
+      let door =
+        !keeps && pass.layout.namespaces[service.namespace] == name
+        ? pass.services.doors[service] : nil
+      if door == nil { table.doors.remove(service) } else { table.doors.insert(service) }
+      table.shards.set(door.map { [.door($0)] } ?? [], for: .door(service))
+      var own: [NodeFallback] = []
+      if !keeps, pass.layout.namespaces[service.namespace] == name, let slice,
+        var imported = slice.service(service), let reachability = pass.plan.reachability[name]
+      {
+        for held in pass.plan.heldImports[name]?[service] ?? [] {
+          imported = imported.replacingEndpoints(of: held.cluster, with: held.endpoints)
+        }
+        own = FallbackOrder(service: imported, slice: slice, reachability: reachability).fallbacks
+      }
+      table.fallbackSize -= table.fallbackSizes.removeValue(forKey: service) ?? 0
+      let size = own.reduce(0) { $0 + $1.endpoints.count }
+      if table.fallbackSize + size > Self.fallbackLimit { own = [] }
+      if !own.isEmpty {
+        table.fallbackSizes[service] = size
+        table.fallbackSize += size
+      }
+      table.shards.set(own.map(TableEntry.fallback), for: .fallbacks(service))
+    }
+  }
+
   /// Takes the routes to a node from its planned NodeNetwork; `nil` if the node is gone.
   mutating func route(_ spec: NodeNetworkSpec?, of node: String) {
     for name in Array(tables.keys) {
@@ -148,7 +195,7 @@ struct TablePlanner: Sendable {
   }
 
   mutating func end(_ pass: NodePass) {
-    for name in Array(tables.keys) { tables[name]?.shards.plan(pass.objects) }
+    for name in Array(tables.keys) { tables[name]?.shards.plan(pass.objects, written) }
     let rules = tables.values.compactMap(\.rules).sorted { $0.name < $1.name }
     let wanted = Set(rules.map(\.name))
     let unused = written.others(than: Set(tables.keys)).filter { name, slice in

@@ -38,18 +38,22 @@ final class FleetMetrics: Sendable {
       ]
     }
     var rows: [([String], Double)] = []
+    var failing: [([String], Double)] = []
     for slice in examiner.platform?.view?.slices(of: examiner.cluster) ?? [] {
       for export in slice.exports {
-        rows.append(
-          (
-            [slice.name, export.service.namespace, export.service.name, export.cluster],
-            Double(export.endpoints.count(where: \.ready))
-          ))
+        let names = [slice.name, export.service.namespace, export.service.name, export.cluster]
+        rows.append((names, Double(export.endpoints.count(where: \.ready))))
+        let count = export.endpoints.count { $0.health == .failing }
+        if count > 0 { failing.append((names, Double(count))) }
       }
     }
     registry.replace(
       "starling_import_endpoints", help: "Ready endpoints of a service in an exporting cluster.",
       labels: ["slice", "namespace", "service", "cluster"], rows)
+    registry.replace(
+      "starling_import_endpoints_failing",
+      help: "Those of them that fail their probes. Exports without any are left out.",
+      labels: ["slice", "namespace", "service", "cluster"], failing)
     SpreadMetrics.set(examiner.platform?.spreads ?? [], in: registry)
   }
 

@@ -192,7 +192,8 @@ extension APIService {
         endpoints: export.endpoints.map {
           APIServiceEndpoint(
             address: "\($0.address)", hostname: $0.hostname.isEmpty ? nil : $0.hostname,
-            node: $0.node.isEmpty ? nil : $0.node, ready: $0.ready)
+            node: $0.node.isEmpty ? nil : $0.node, ready: $0.ready,
+            health: $0.health == .answering ? nil : $0.health.rawValue)
         })
     }
     let selection = EndpointSelection(service, in: slice, reachability: reachability)

@@ -19,6 +19,7 @@ final class HostExecutor: PassExecutor {
   static let logLimit = 16
 
   let configuringActivity = "changing the host's routes and packet rules"
+  let prober: HostProber
   private let gateways: StandaloneGateways
   private let host: HostKeeper
   private let packetRules: PacketRules
@@ -34,6 +35,7 @@ final class HostExecutor: PassExecutor {
     self.gateways = gateways
     self.host = host
     packetRules = rules
+    prober = HostProber(logger: logger)
     self.logger = logger
   }
 
@@ -84,6 +86,7 @@ final class HostExecutor: PassExecutor {
     (outcome.ruleFailures, outcome.hasLoadFailed) = (packetRules.failures, !isLoaded)
     (outcome.hostFailure, outcome.gateways) = (hostFailure, tunnels)
     outcome.gateways.lagging = gateways.countLagging()
+    outcome.probes = prober.follow(isLoaded ? wanted.probes : HostProbes())
     return [.configured(wanted.report(outcome))]
   }
 

@@ -93,6 +93,7 @@ final class StandalonePlatform: Platform {
     try await dns.start(configuration.standalone.dnsListen, zones: engine.identity.genesis.zones)
     engine.publish(networks: HostNetworks.networks())
     gateways.open { [passes] in passes.wake(for: $0) }
+    executor.prober.start { [passes] in passes.wake() }
     try passes.start(executor)
     reader.async { self.followServices() }
     let interval = configuration.gateway.planFiles.isEmpty ? Self.hostInterval : Self.pollInterval
@@ -115,6 +116,7 @@ final class StandalonePlatform: Platform {
       for timer in state.timers { timer.cancel() }
     }
     await passes.stop()
+    await executor.prober.stop()
     await dns.stop()
     gateways.stop()
     // Gateways of their own carry traffic on meanwhile.
@@ -143,6 +145,7 @@ final class StandalonePlatform: Platform {
       nameServers: nameServers, showsNamesToAll: configuration.standalone.dnsClients == "all")
     var diagnosis = await host.examine(isThorough: isThorough)
     diagnosis.fileProblems = state.withLock { $0.fileProblems }.map(\.description)
+    diagnosis.probeProblem = executor.prober.problem
     return diagnosis.findings
   }
 

@@ -17,6 +17,7 @@ final class PlanKeeper {
   private var eagerUntil = Instant.zero
   /// Until then no turn writes it: the status of thousands of tunnels takes a while.
   private var restsUntil = Instant.zero
+  private var isStatusDue = false
   private var plan = GatewayPlan()
   private var digest = ""
   /// What the cluster exports, where the plan does not say it.
@@ -65,7 +66,10 @@ final class PlanKeeper {
   }
 
   /// A turn without a signal.
-  func look() {
+  ///
+  /// - Parameter isUrgent: true if a cluster has become reachable or unreachable. Failover waits for the status.
+  func look(isUrgent: Bool) {
+    isStatusDue = isStatusDue || isUrgent
     let now = FileStamp(path)
     if now != mark {
       mark = now
@@ -74,7 +78,7 @@ final class PlanKeeper {
     let time = SystemClock.now.instant
     guard time >= restsUntil else { return }
     guard time >= nextCheck else {
-      if time < eagerUntil { writeStatus() }
+      if time < eagerUntil || isStatusDue { writeStatus() }
       return
     }
     nextCheck = time + Self.statusInterval
@@ -120,6 +124,7 @@ final class PlanKeeper {
   private func writeStatus() {
     let start = SystemClock.instant
     defer { restsUntil = start + min((SystemClock.instant - start) * 10, Self.statusInterval * 2) }
+    isStatusDue = false
     var status = gateway.status()
     status.plan = digest
     let text = GatewayStatusFile.json(status, failures: failures)

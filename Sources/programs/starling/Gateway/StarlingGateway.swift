@@ -4,6 +4,7 @@ import Base
 import Foundation
 import Host
 internal import POSIX
+import Synchronization
 internal import Tunnel
 import TunnelIO
 
@@ -32,6 +33,9 @@ struct StarlingGateway: ParsableCommand {
   @Flag(help: "Wait for the plan file if it does not exist yet. Default: fail.")
   var wait = false
 
+  /// Whether the reachable clusters have changed since the last turn.
+  private static let hasNews = Atomic(false)
+
   func run() throws {
     // Before any thread is there: all of them leave signals to this one.
     let signals = AwaitedSignals([SIGHUP, SIGUSR1, SIGUSR2, SIGTERM, SIGINT, SIGALRM])
@@ -45,7 +49,10 @@ struct StarlingGateway: ParsableCommand {
         GatewayConfiguration(
           cluster: file.cluster, replica: file.replica, listen: file.listen,
           staticKey: file.staticKey, workers: file.workers,
-          onEvent: { Self.say(GatewayReport.line($0)) }))
+          onEvent: { event in
+            if case .reachability = event { Self.hasNews.store(true, ordering: .relaxed) }
+            Self.say(GatewayReport.line(event))
+          }))
       let keeper = PlanKeeper(path: plan, mark: mark, file: file, gateway: gateway)
       keeper.apply(file, digest: digest)
       Self.say(GatewayReport.listening(gateway.status()))
@@ -94,7 +101,7 @@ struct StarlingGateway: ParsableCommand {
   private func serve(_ gateway: Gateway, _ keeper: PlanKeeper, _ signals: AwaitedSignals) {
     while true {
       switch signals.next() {
-      case SIGALRM: keeper.look()
+      case SIGALRM: keeper.look(isUrgent: Self.hasNews.exchange(false, ordering: .relaxed))
       case SIGHUP: keeper.reload()
       case SIGUSR1: gateway.rekey()
       case SIGUSR2: Self.say(GatewayReport.line(gateway.status(), keeper.failures))

@@ -20,6 +20,7 @@ public enum Ability: Int, CaseIterable, Sendable {
   /// It takes the floor of a compaction after the writes that were signed again, and lets those overdraw a quota.
   case compactionRounds
   case furtherBlocks
+  case frontDoor
 
   public var name: String { "\(self)" }
 }

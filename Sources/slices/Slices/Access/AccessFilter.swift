@@ -31,10 +31,15 @@ public struct AccessFilter: Hashable, Sendable {
   /// An address of each Pod, keyed by `namespace/name`; for overlay `pod` only.
   public var pods: [String: IPAddress] = [:]
 
-  static let everyone = "_all"
+  public static let everyone = "_all"
 
   /// The groups that have a caller on the node.
   public var callingGroups: Set<String> { Set(groups.keys) }
+
+  /// Adds a caller that is no Pod, with the permissions of a namespace.
+  public mutating func add(_ address: IPAddress, toNamespace namespace: String) {
+    for group in [namespace, Self.everyone] { groups[group, default: []].append(address) }
+  }
 
   /// Gives the address of a Pod's own link the permissions of that Pod.
   public mutating func add(_ link: IPAddress, toPod pod: String) {

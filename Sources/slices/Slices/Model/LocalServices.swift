@@ -93,7 +93,8 @@ public struct LocalServices: Hashable, Sendable {
     for (index, service) in (document["services"]?.list ?? []).enumerated() {
       let path = "services[\(index)]"
       let export = service["export"] ?? .null
-      look(at: service, path, ["export": "the service is not exported"])
+      look(
+        at: service, path, ["export": "the service is not exported", "check": "nothing is checked"])
       look(
         at: export, "\(path).export",
         ["headless": "it is false", "affinity": "the slice's policy applies"])
@@ -174,6 +175,7 @@ public struct LocalService: Hashable, Sendable {
   public var endpoints: [Endpoint]
   /// The export settings; `nil` if the service is not exported.
   public var export: Export?
+  public var check: HTTPCheck?
 
   public struct Endpoint: Hashable, Sendable {
     /// The real address in this cluster.
@@ -236,6 +238,7 @@ public struct LocalService: Hashable, Sendable {
     public var annotations: [String: String] = [:]
     /// See `ServiceExport.replicas`.
     public var replicas: Int?
+    public var outside: OutsideReach?
 
     public init() {}
   }
@@ -289,6 +292,7 @@ extension LocalService {
       }
     }
     if let export = reader.map("export") { self.export = Export(export) }
+    if let check = reader.map("check") { self.check = HTTPCheck(check, ports: ports) }
     if export?.headless == true, reader.isNull("ports") {
       reader.report("ports", "is empty; list the ports, or leave the field out to open all")
     }
@@ -304,11 +308,13 @@ extension LocalService {
         "hostname": $0.hostname.isEmpty ? .null : .string($0.hostname),
       ]
     }
-    return [
+    var fields: [String: Value] = [
       "namespace": .string(service.namespace), "name": .string(service.name),
       "ports": .list(ports.map(\.value)), "endpoints": .list(endpoints),
       "export": export?.entry ?? .null,
     ]
+    fields["check"] = check?.entry
+    return .map(fields: fields)
   }
 }
 

@@ -11,6 +11,7 @@ extension PlanBuilder {
       (manifest.network.ipv6Cidr != nil, .dualStack, "cannot use ipv6Cidr"),
       (manifest.dns.ordinaryNames, .ordinaryNames, "ignores dns.ordinaryNames"),
       (manifest.traffic.followsReplicas, .followReplicas, "ignores traffic.followReplicas"),
+      (manifest.traffic.allowsFrontDoors, .frontDoor, "ignores traffic.frontDoor"),
       (manifest.rotation.needsGraceAbility, .rotationGrace, "ignores rotation.grace"),
     ]
     for setting in settings where setting.isUsed {

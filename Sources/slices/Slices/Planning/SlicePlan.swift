@@ -74,7 +74,7 @@ public struct SlicePlan: Hashable, Sendable {
     }
     var placed = manifest
     placed.members = members
-    builder.notes += placed.roomWarnings(in: source)
+    builder.notes += placed.roomWarnings(in: source) + manifest.outsideWarnings(in: source)
     builder.notes += RuleNames(manifest, in: source).warnings
     for member in members {
       builder.put(

@@ -153,7 +153,7 @@ public enum ServiceExportReconciler {
       trafficDistribution: wanted.traits.trafficDistribution,
       ipFamilies: wanted.traits.ipFamilies, labels: wanted.traits.labels,
       annotations: wanted.traits.annotations)
-    export.replicas = wanted.traits.replicas
+    (export.replicas, export.outside) = (wanted.traits.replicas, wanted.traits.outside)
     // A headless service without ports names its endpoints, and clients use what they find there.
     let hasEveryPort = wanted.headless && service.ports.isEmpty
     if service.ports.isEmpty, !wanted.headless {

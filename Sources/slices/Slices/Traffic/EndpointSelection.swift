@@ -20,13 +20,16 @@ public struct EndpointSelection: Hashable, Sendable {
   public let keptLast: Bool
   /// The clusters that could serve, and do not because their peers are not heard, ascending.
   public private(set) var passedOver: [String] = []
+  /// The worst health that serves.
+  public private(set) var tolerated = EndpointHealth.answering
   private let local: String
+  private let heedsOwnProbes: Bool
 
   /// The selected clusters, ascending.
   public var clusters: [String] { Set(shares.map(\.cluster)).sorted() }
 
   public init(_ service: ServiceImport, in slice: SliceView, reachability: Reachability) {
-    local = reachability.local
+    (local, heedsOwnProbes) = (reachability.local, reachability.heedsOwnProbes)
     let serving = service.exports.filter { $0.endpoints.contains(where: \.ready) }.map(\.cluster)
     let reachable = serving.filter { reachability.canReach($0) }
     let last =
@@ -47,6 +50,22 @@ public struct EndpointSelection: Hashable, Sendable {
       ?? TrafficPolicy(listsAll ? .all : slice.dns.policy, affinity: affinity)
     // An unreachable cluster cannot replace a demoted one.
     let demoted = keptLast ? [] : usable.intersection(reachability.demoted)
+    // A probe can be wrong, so it removes no endpoint.
+    for health in EndpointHealth.allCases {
+      tolerated = health
+      select(among: usable, last: demoted, service, policy, reachability)
+      if !shares.isEmpty || usable.isEmpty { break }
+    }
+    for index in shares.indices where tolerated > .answering {
+      shares[index].reason +=
+        ", last resort: " + (tolerated == .failing ? "fails probes" : "failed probes")
+    }
+  }
+
+  private mutating func select(
+    among usable: Set<String>, last demoted: Set<String>, _ service: ServiceImport,
+    _ policy: TrafficPolicy, _ reachability: Reachability
+  ) {
     select(among: usable.subtracting(demoted), service, policy, reachability)
     guard !demoted.isEmpty else { return }
     if shares.isEmpty {
@@ -69,14 +88,25 @@ public struct EndpointSelection: Hashable, Sendable {
     // Terminating endpoints serve only while no cluster has others, as in KEP-1669.
     for takesTerminating in [false, true] where shares.isEmpty {
       let pools = service.exports.map { export in
-        let ready = export.podCount { $0.ready && (takesTerminating || !$0.isTerminating) }
-        return Spillover.Pool(
+        let worst = worstHealth(in: export.cluster)
+        let ready = export.podCount {
+          $0.ready && $0.health <= worst && (takesTerminating || !$0.isTerminating)
+        }
+        var pool = Spillover.Pool(
           export.cluster, ready: usable.contains(export.cluster) ? ready : 0,
           capacities[export.cluster] ?? Capacity(usual: ready, steady: ready),
           percent: reachability.draining[export.cluster] ?? 100)
+        pool.lends = export.silentPorts.isEmpty || !heedsProbes(of: export.cluster)
+        return pool
       }
       shares = Spillover(policy: policy, reachability: reachability).shares(of: pools)
     }
+  }
+
+  private func heedsProbes(of cluster: String) -> Bool { heedsOwnProbes || cluster != local }
+
+  private func worstHealth(in cluster: String) -> EndpointHealth {
+    heedsProbes(of: cluster) ? tolerated : .failing
   }
 
   /// Returns the selected ones of a cluster's endpoints, in their order.
@@ -88,7 +118,7 @@ public struct EndpointSelection: Hashable, Sendable {
     of cluster: String, among all: [ServiceEndpoint], keeping: Set<IPAddress> = []
   ) -> [ServiceEndpoint] {
     guard let share = shares.first(where: { $0.cluster == cluster }) else { return [] }
-    let ready = all.filter(\.ready)
+    let ready = holders(in: cluster, among: all)
     guard share.count < share.ready else { return ready }
     let seed = StableHash.of(local)
     let best = Set(
@@ -101,9 +131,14 @@ public struct EndpointSelection: Hashable, Sendable {
     return ready.filter { best.contains($0.address) }
   }
 
-  /// Returns the endpoints of a cluster that keep their sessions: all ready ones, while the cluster has a share.
+  /// Returns the endpoints of a cluster that keep their sessions: all that are ready and healthy enough, while the cluster
+  /// has a share. An IP family without such an endpoint keeps its ready ones.
   public func holders(in cluster: String, among all: [ServiceEndpoint]) -> [ServiceEndpoint] {
-    shares.contains { $0.cluster == cluster } ? all.filter(\.ready) : []
+    guard shares.contains(where: { $0.cluster == cluster }) else { return [] }
+    let (ready, worst) = (all.filter(\.ready), worstHealth(in: cluster))
+    guard ready.contains(where: { $0.health > worst }) else { return ready }
+    let served = Set(ready.filter { $0.health <= worst }.map(\.address.family))
+    return ready.filter { $0.health <= worst || !served.contains($0.address.family) }
   }
 
   /// One text for each cluster: `b 67% (spillover to region)`.

@@ -22,6 +22,8 @@ public struct Reachability: Hashable, Sendable {
   /// Clusters in this cluster's zone, and in its region.
   public var zone: Set<String> = []
   public var region: Set<String> = []
+  /// False if this cluster's clients call its own endpoints on another way than its probes take.
+  public var heedsOwnProbes = true
   /// Capacities keyed by service, then by exporter.
   public var capacities: [ServiceName: [String: Capacity]] = [:]
 

@@ -6,8 +6,17 @@ public struct SliceTraffic: Hashable, Sendable {
   public var policies: [TrafficPolicy]
   /// Whether exports say how many Pods their owners ask for, so that a scale-down does not count as a loss.
   public var followsReplicas = false
+  /// Whether a Service may let clients outside of the slice reach its endpoints in other clusters.
+  public var allowsFrontDoors = false
+  /// Patterns of the services whose endpoints are not probed.
+  public var skipsProbes: [String] = []
 
   public init(policies: [TrafficPolicy] = []) { self.policies = policies }
+
+  public func probes(_ service: ServiceName) -> Bool {
+    skipsProbes.isEmpty
+      || !ServicePattern.all(matching: service).contains(where: skipsProbes.contains)
+  }
 
   /// A headless name lists all endpoints (KEP-1645), so no wildcard narrows it.
   func policy(for service: ServiceImport) -> TrafficPolicy? {
@@ -96,11 +105,16 @@ extension SliceTraffic: SliceSection {
       return TrafficPolicy(reading: &item)
     }
     followsReplicas = reader.bool("followReplicas") ?? false
+    allowsFrontDoors = reader.bool("frontDoor") ?? false
+    skipsProbes = reader.texts(
+      "skipProbes", limit: 256, allowed: ServicePattern.rule, ServicePattern.valid)
   }
 
   func write(_ writer: inout FieldWriter) {
     writer.put("policies", policies, default: []) { .list($0.map { $0.value() }) }
     writer.put("followReplicas", followsReplicas, default: false)
+    writer.put("frontDoor", allowsFrontDoors, default: false)
+    if !skipsProbes.isEmpty { writer.put("skipProbes", skipsProbes) }
   }
 }
 

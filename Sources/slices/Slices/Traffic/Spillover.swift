@@ -12,6 +12,8 @@ struct Spillover {
     let steady: Int
     /// The ready endpoints that a drain has not taken yet.
     let offered: Int
+    /// False if a port has never answered a probe.
+    var lends = true
 
     init(_ cluster: String, ready: Int, _ capacity: Capacity, percent: Int) {
       self.cluster = cluster
@@ -128,8 +130,9 @@ struct Spillover {
   /// A cluster that lacks endpoints itself lends last, and only to a place that is worse off.
   private func lenders(_ tiers: ArraySlice<Tier>, to own: [Pool]) -> [Tier] {
     let (steady, usual) = (own.sum { min($0.steady, $0.offered) }, own.sum(\.usual))
-    return tiers.map { ($0.name, $0.pools.filter { !isShort($0) }) }
-      + tiers.map {
+    let open: [Tier] = tiers.map { ($0.name, $0.pools.filter(\.lends)) }
+    return open.map { ($0.name, $0.pools.filter { !isShort($0) }) }
+      + open.map {
         ($0.name, $0.pools.filter { isShort($0) && $0.steady * usual > steady * $0.usual })
       }
   }

@@ -32,6 +32,12 @@ public struct ServiceExport: Hashable, Sendable {
   public var endpoints: [ServiceEndpoint]
   /// The number of Pods that the service's owners ask for; `nil` if the exporter does not say.
   public var replicas: Int?
+  /// `nil` if the exporter knows of no clients outside of the slice.
+  public var outside: OutsideReach?
+  /// The TCP ports at which an endpoint has answered a probe since the export began, ascending.
+  public var answeredPorts: [UInt16] = []
+  /// Those that are probed, and at which none has. The probe may be wrong, so they only stop spillover.
+  public var silentPorts: [UInt16] = []
 
   public static let portLimit = 128
   /// How many different combinations of target ports the endpoints of one export can have.
@@ -144,6 +150,7 @@ public struct ServiceEndpoint: Hashable, Sendable {
   /// Whether the endpoint is shutting down. It counts as ready only if its cluster has no other endpoint.
   public var isTerminating: Bool
   public var ports: EndpointPorts
+  public var health = EndpointHealth.answering
 
   public init(
     address: IPAddress, hostname: String = "", node: String = "", ready: Bool = true,
@@ -223,6 +230,15 @@ extension ServiceExport: SliceSection {
     annotations = reader.textMap("annotations", limit: SlicePlacement.entryLimit)
     vips = reader.texts("vips", limit: 2, allowed: "an address") { IPAddress($0) }
     replicas = reader.integer("replicas", in: 0...Int.max)
+    outside = reader.string("outside").flatMap { OutsideReach(rawValue: $0) }
+    for (name, list) in Self.portLists {
+      let numbers = reader.integers(name, limit: Self.portLimit, in: 1...65_535) ?? []
+      self[keyPath: list] = numbers.map { UInt16($0) }
+    }
+  }
+
+  private static var portLists: [(String, WritableKeyPath<ServiceExport, [UInt16]>)] {
+    [("answeredPorts", \.answeredPorts), ("silentPorts", \.silentPorts)]
   }
 
   fileprivate var sectionValue: Value {
@@ -250,6 +266,10 @@ extension ServiceExport: SliceSection {
     writer.put("annotations", annotations)
     writer.put("vips", vips.map(\.description))
     if let replicas { writer.put("replicas", .integer(Int64(replicas))) }
+    if let outside { writer.put("outside", .string(outside.rawValue)) }
+    for (name, list) in Self.portLists where !self[keyPath: list].isEmpty {
+      writer.put(name, .list(self[keyPath: list].map { .integer(Int64($0)) }))
+    }
   }
 }
 
@@ -327,6 +347,8 @@ public struct ExportShard: Hashable, Sendable {
             address: address, hostname: hostname, node: node, ready: ready,
             isTerminating: endpoint.bool("terminating") ?? false,
             ports: EndpointPorts(ports)))
+        endpoints[endpoints.count - 1].health =
+          endpoint.string("health").flatMap { EndpointHealth(rawValue: $0) } ?? .answering
       }
     }
     guard errors.isEmpty else { throw errors.result }
@@ -342,6 +364,7 @@ public struct ExportShard: Hashable, Sendable {
           writer.put("node", $0.node, default: "") { .string($0) }
           writer.put("ready", $0.ready, default: true)
           writer.put("terminating", $0.isTerminating, default: false)
+          writer.put("health", $0.health, default: .answering)
           writer.put("ports", $0.ports.numbers, default: [:]) {
             .map(fields: $0.mapValues { .integer(Int64($0)) })
           }

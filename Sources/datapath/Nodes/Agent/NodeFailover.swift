@@ -1,0 +1,180 @@
+public import Base
+public import Netlink
+public import NodeObjects
+public import Slices
+
+/// What a node does by itself about clusters that do not answer.
+///
+/// kube-proxy may go on choosing their endpoints. The agent's namespace translates such a connection a second time, to the
+/// first tier of its `NodeFallback` that answers. So it changes only connections that would fail.
+public struct NodeFailover: Hashable, Sendable {
+  /// An endpoint as kube-proxy has it.
+  public struct Choice: Hashable, Sendable {
+    public var endpoint: IPEndpoint
+    public var transport: TransportProtocol
+
+    public init(_ endpoint: IPEndpoint, _ transport: TransportProtocol) {
+      self.endpoint = endpoint
+      self.transport = transport
+    }
+  }
+
+  private struct Redirection: Hashable, Sendable {
+    var transport: TransportProtocol
+    var family: IPAddress.Family
+    var isSticky: Bool
+    var silent: [IPEndpoint]
+    var targets: [IPEndpoint]
+    /// Whether the policy lets this cluster's own endpoints serve.
+    var hasOwnTargets: Bool
+  }
+
+  static let table = "starling-failover"
+
+  private var redirections: [Redirection] = []
+  /// The index of each choice's redirection.
+  private var places: [Choice: Int] = [:]
+  /// The endpoints that each diverted address has lost.
+  private(set) var dropped: [IPEndpoint: Set<IPEndpoint>] = [:]
+
+  public init() {}
+
+  /// Takes the silent endpoints out of the slices' diversions and imports, and plans the second translations.
+  ///
+  /// - Parameter answering: keyed by slice; without an entry every cluster is taken to answer.
+  public init(
+    _ slices: inout [SlicePart], answering: [String: AnsweringBlocks], attachments: [Attachment]
+  ) {
+    for index in slices.indices {
+      let slice = slices[index]
+      guard let blocks = answering[slice.name] else { continue }
+      func isSilent(_ endpoint: IPEndpoint) -> Bool { blocks.lacks(endpoint.address, in: slice) }
+      for fallback in slice.fallbacks
+      where fallback.others.contains(where: isSilent)
+        || fallback.tiers.contains(where: { $0.contains(where: isSilent) })
+      {
+        redirect(fallback, in: slice, attachments, isSilent: isSilent)
+      }
+      for (place, diversion) in slice.diversions.enumerated()
+      where (diversion.targets + diversion.sessions.spares).contains(where: isSilent) {
+        slices[index].diversions[place] = thinned(diversion, isSilent: isSilent)
+      }
+      for (place, item) in (slice.imports ?? []).enumerated()
+      where !item.targets.allSatisfy(isSilent) {
+        slices[index].imports?[place].targets.removeAll(where: isSilent)
+        slices[index].imports?[place].sessions.spares.removeAll(where: isSilent)
+      }
+    }
+  }
+
+  /// Returns the endpoints that get the connections of a choice; `nil` if it stands.
+  public func targets(for choice: Choice) -> [IPEndpoint]? {
+    places[choice].map { redirections[$0].targets }
+  }
+
+  private mutating func redirect(
+    _ fallback: NodeFallback, in slice: SlicePart, _ attachments: [Attachment],
+    isSilent: (IPEndpoint) -> Bool
+  ) {
+    let tiers = fallback.tiers.map {
+      $0.filter { slice.cidr.contains($0.address) && !isSilent($0) }
+    }
+    guard let tier = tiers.first(where: { !$0.isEmpty }) else { return }
+    var silent: [IPEndpoint] = []
+    for endpoint in fallback.endpoints
+    where isSilent(endpoint) && places[Choice(endpoint, fallback.transport)] == nil {
+      places[Choice(endpoint, fallback.transport)] = redirections.count
+      silent.append(endpoint)
+    }
+    guard !silent.isEmpty else { return }
+    // Each node takes others of a long list, so that all get traffic.
+    let sample = tier.map { (StableHash.of("\(slice.nodeAddress) \($0)"), $0) }.sorted { $0 < $1 }
+      .prefix(NodeDiversion.endpointLimit).map(\.1).sorted()
+    let served = NodePacketRules.targets(slice, attachments)
+    redirections.append(
+      Redirection(
+        transport: fallback.transport, family: slice.family, isSticky: fallback.isSticky,
+        silent: silent, targets: sample.map { Self.real($0, fallback.transport, among: served) },
+        hasOwnTargets: tier.contains { slice.blocks.hold($0.address) }))
+  }
+
+  /// A packet is translated once in a namespace, so an endpoint of this node needs its real address at once.
+  private static func real(
+    _ endpoint: IPEndpoint, _ transport: TransportProtocol, among served: [EndpointRules.Endpoint]
+  ) -> IPEndpoint {
+    guard let own = served.first(where: { $0.address == endpoint.address }) else { return endpoint }
+    let port = own.ports.first { $0.transport == transport && $0.port == endpoint.port }
+    return IPEndpoint(own.target, port: port?.targetPort ?? endpoint.port)
+  }
+
+  /// The share of a silent endpoint goes to the Service's own Pods, unless the policy has another cluster before them.
+  private mutating func thinned(_ diversion: NodeDiversion, isSilent: (IPEndpoint) -> Bool)
+    -> NodeDiversion
+  {
+    let gone = Set(
+      (diversion.targets + diversion.sessions.spares).filter { endpoint in
+        isSilent(endpoint)
+          && places[Choice(endpoint, diversion.transport)].map { redirections[$0].hasOwnTargets }
+            != false
+      })
+    var out = diversion
+    out.targets.removeAll(where: gone.contains)
+    out.sessions.spares.removeAll(where: gone.contains)
+    if diversion.permille < 1_000 || out.targets.isEmpty {
+      out.permille = diversion.permille * out.targets.count / max(1, diversion.targets.count)
+    }
+    if diversion.transport == .udp, !gone.isEmpty { dropped[diversion.clusterIP] = gone }
+    return out
+  }
+
+  // MARK: The kernel
+
+  /// The input for `nft -f -` in the agent's namespace. `RetryRules` sets the hop limit.
+  public var script: String {
+    let removal = "table inet \(Self.table)\ndelete table inet \(Self.table)\n"
+    guard !redirections.isEmpty else { return removal }
+    var lines = ["table inet \(Self.table) {"]
+    var jumps: [IPAddress.Family: [String]] = [:]
+    for (number, item) in redirections.enumerated() {
+      let (ip, transport) = (
+        item.family == .v4 ? "ip" : "ip6", item.transport.rawValue.lowercased()
+      )
+      let count = item.targets.count
+      let choice =
+        item.isSticky ? "jhash \(ip) saddr mod \(count) seed 0x53" : "numgen random mod \(count)"
+      let targets = item.targets.enumerated().map { "\($0) : \($1.address) . \($1.port)" }
+      lines += [
+        "chain to-\(number) {",
+        "meta l4proto \(transport) dnat \(ip) addr . port to \(choice) map { \(targets.joined(separator: ", ")) }",
+        "}",
+      ]
+      jumps[item.family, default: []] += item.silent.map {
+        "\($0.address) . \(transport) . \($0.port) : goto to-\(number)"
+      }
+    }
+    lines += ["chain prerouting {", "type nat hook prerouting priority -101; policy accept;"]
+    for (family, elements) in jumps.sorted(by: { $0.key < $1.key }) {
+      let match = family == .v4 ? "ip ttl 255 ip" : "ip6 hoplimit 255 ip6"
+      lines.append(
+        "iifname \"\(NodePacketRules.agentLink)\" \(match) daddr . meta l4proto . th dport "
+          + "vmap { \(elements.joined(separator: ", ")) }")
+    }
+    return removal + (lines + ["}", "}", ""]).joined(separator: "\n")
+  }
+
+  /// Returns the families in which a UDP flow of the agent's namespace may be outdated.
+  public func families(after old: NodeFailover) -> Set<IPAddress.Family> {
+    let (now, before) = (
+      redirections.filter { $0.transport == .udp }, old.redirections.filter { $0.transport == .udp }
+    )
+    return now == before ? [] : Set((now + before).map(\.family))
+  }
+
+  /// Returns true if a flow has another target than a new one could get.
+  public func outdates(_ flow: DatagramFlow, after old: NodeFailover) -> Bool {
+    let choice = Choice(IPEndpoint(flow.destination, port: flow.port), .udp)
+    let target = IPEndpoint(flow.target, port: flow.targetPort)
+    if let wanted = targets(for: choice) { return !wanted.contains(target) }
+    return old.places[choice] != nil && target != choice.endpoint
+  }
+}

@@ -1,0 +1,59 @@
+public import Base
+public import Slices
+
+/// The probes of a host's exports. They call the endpoints' slice addresses from the slice's device, as the host's own
+/// programs do, and so pass its packet rules.
+public struct HostProbes: Equatable, Sendable {
+  /// The HTTP check of one endpoint.
+  public struct Request: Hashable, Sendable {
+    public var endpoint: IPEndpoint
+    public var path: String
+  }
+
+  public private(set) var ports: [PortProbe] = []
+  /// Each takes the place of its port's probe.
+  public private(set) var requests: [Request] = []
+  private var endpoints: [ExportedEndpoint] = []
+
+  public init() {}
+
+  init(_ rules: [NodeSlice], _ services: LocalServices, _ view: ClustersetView) {
+    var checks: [ServiceName: HTTPCheck] = [:]
+    for service in services.services where service.check != nil {
+      checks[service.service] = service.check
+    }
+    for slice in rules {
+      guard let traffic = view.slices[slice.slice]?.traffic else { continue }
+      let own = [slice.gatewayAddress, slice.ipv6Cidr?.embedding(slice.gatewayAddress)]
+      for endpoint in slice.endpoints
+      where ports.count < ProbeResults.limit && traffic.probes(endpoint.service) {
+        let source = own.compactMap { $0 }.first { $0.family == endpoint.address.family }
+        if let source { add(endpoint, from: source, checks[endpoint.service]) }
+      }
+    }
+  }
+
+  private mutating func add(
+    _ endpoint: ExportedEndpoint, from source: IPAddress, _ check: HTTPCheck?
+  ) {
+    let names = endpoint.ports.filter { $0.transport == .tcp }.map {
+      IPEndpoint(endpoint.address, port: $0.port)
+    }
+    if !names.isEmpty { endpoints.append(endpoint) }
+    for name in names {
+      if let check, check.port == name.port, requests.count < HTTPCheck.limit {
+        requests.append(Request(endpoint: name, path: check.path))
+      } else {
+        ports.append(PortProbe(name: name, from: source, to: name))
+      }
+    }
+  }
+
+  /// Returns `DataPathReport.probes`.
+  public func report(_ results: ProbeResults) -> [ServiceName: [IPAddress: EndpointProbes]] {
+    endpoints.reduce(into: [:]) { out, endpoint in
+      out[endpoint.service, default: [:]][endpoint.address, default: EndpointProbes()]
+        .add(results, of: endpoint)
+    }
+  }
+}

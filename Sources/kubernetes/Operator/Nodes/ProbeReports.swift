@@ -1,0 +1,64 @@
+internal import Base
+internal import Kubernetes
+internal import NodeObjects
+internal import Slices
+
+/// What agents and gateways have measured of the cluster's exported endpoints.
+struct ProbeReports: Sendable {
+  /// See `DataPathReport.probes`.
+  private(set) var endpoints: [ServiceName: [IPAddress: EndpointProbes]] = [:]
+  /// Keyed by node.
+  private var nodes: [String: ProbeResults] = [:]
+  /// The results of the ready gateways that do the work of nodes. Each probes all endpoints.
+  private var gateways: [String: ProbeResults] = [:]
+  private var lost: [String: Set<IPAddress>] = [:]
+
+  /// - Parameters:
+  ///   - moved: the endpoints that nodes have gained and lost.
+  ///   - underlays: keyed by node.
+  mutating func update(
+    _ pass: NodePass, moved: EndpointPlacement.Difference, underlays: [String: IPAddress]
+  ) {
+    if pass.changed == .all { self = ProbeReports() }
+    var dirty = Set((moved.added + moved.removed).map(\.endpoint.service))
+    var concernsAll = pass.changed == .all
+    for key in pass.changed.keys(of: .nodeNetworks, or: pass.objects[.nodeNetworks]?.keys ?? []) {
+      let network = pass.objects.get(K8s.NodeNetwork.self, key)
+      let results = network?.acknowledgement.probes.map { ProbeResults(json: $0) }
+      let (ofNode, ofGateway) = (
+        network?.gateway == nil ? results : nil, network?.gateway?.isReady == true ? results : nil
+      )
+      if exchange(&gateways[key.name], with: ofGateway) != ofGateway { concernsAll = true }
+      if exchange(&nodes[key.name], with: ofNode) != ofNode {
+        dirty.formUnion(pass.placement.services(on: key.name))
+      }
+    }
+    if exchange(&lost, with: pass.lostNodes) != pass.lostNodes { concernsAll = true }
+    for key in pass.changed.keys(of: .services, or: []) {
+      dirty.insert(ServiceName(namespace: key.namespace, name: key.name))
+    }
+    if concernsAll { dirty.formUnion(pass.placement.services) }
+    for service in dirty {
+      let found = probes(of: service, pass, underlays)
+      endpoints[service] = found.isEmpty ? nil : found
+    }
+  }
+
+  private func probes(of service: ServiceName, _ pass: NodePass, _ underlays: [String: IPAddress])
+    -> [IPAddress: EndpointProbes]
+  {
+    // Such a Service asks for its Pods to be listed whether or not they answer.
+    let id = ObjectID(.services, ObjectKey(namespace: service.namespace, name: service.name))
+    guard pass.objects[id]?.spec["publishNotReadyAddresses"] != true else { return [:] }
+    var out: [IPAddress: EndpointProbes] = [:]
+    for endpoint in pass.placement.endpoints(of: service).map(\.endpoint) {
+      var found = EndpointProbes()
+      for results in nodes[endpoint.node].map({ [$0] }) ?? Array(gateways.values) {
+        found.add(results, of: endpoint)
+      }
+      found.isNodeLost = underlays[endpoint.node].map { lost[endpoint.slice]?.contains($0) } == true
+      if found != EndpointProbes() { out[endpoint.address] = found }
+    }
+    return out
+  }
+}

@@ -1,0 +1,151 @@
+internal import AsyncHTTPClient
+internal import Base
+internal import Dispatch
+internal import Logging
+internal import NIOCore
+internal import NIOHTTP1
+internal import POSIX
+internal import Slices
+internal import SlicesIO
+internal import Standalone
+internal import Synchronization
+
+/// Runs a host's `HostProbes` beside the passes.
+final class HostProber: Sendable {
+  private struct State {
+    var wanted = HostProbes()
+    var ports = PortProber()
+    var requests: ProbeRounds<HostProbes.Request>
+    var results = ProbeResults()
+    var report: [ServiceName: [IPAddress: EndpointProbes]] = [:]
+    var problem: String?
+    var client: HTTPClient?
+    var onChange: (@Sendable () -> Void)?
+    var isTicking = false
+  }
+
+  /// As the kubelet's default for its probes.
+  private static let timeout = TimeAmount.seconds(1)
+
+  private let state: Mutex<State>
+  private let logger: Logger
+  private let queue = DispatchQueue(label: "probes")
+
+  init(logger: Logger) {
+    var pace = ProbeRounds<HostProbes.Request>.Pace(
+      period: PortProbe.pace.period, misses: PortProbe.pace.misses,
+      firstMisses: PortProbe.pace.firstMisses, budget: 32)
+    pace.awaitsResults = true
+    state = Mutex(State(requests: ProbeRounds(pace)))
+    self.logger = logger
+  }
+
+  /// The reason why ports cannot be probed.
+  var problem: String? { state.withLock { $0.problem } }
+
+  func start(onChange: @escaping @Sendable () -> Void) {
+    state.withLock { $0.onChange = onChange }
+  }
+
+  func stop() async {
+    let client = state.withLock { state in
+      (state.onChange, state.ports) = (nil, PortProber())
+      state.requests.expect([])
+      return state.client.take()
+    }
+    try? await client?.shutdown()
+  }
+
+  /// Sets the probes, and returns what is known of their endpoints. Call it when their packet rules are loaded.
+  func follow(_ wanted: HostProbes) -> [ServiceName: [IPAddress: EndpointProbes]] {
+    state.withLock { state in
+      guard state.onChange != nil, state.wanted != wanted else { return state.report }
+      state.wanted = wanted
+      do throws(SystemError) {
+        try state.ports.expect(wanted.ports)
+        state.problem = nil
+      } catch {
+        if state.problem == nil {
+          logger.warning(
+            "cannot probe exported ports; a crashed server keeps its traffic",
+            metadata: ["error": "\(error)"])
+        }
+        (state.ports, state.problem) = (PortProber(), "\(error)")
+      }
+      state.requests.expect(wanted.requests)
+      ask(&state, isRound: false)
+      state.report = wanted.report(state.results)
+      if !state.isTicking { scheduleRound(&state) }
+      return state.report
+    }
+  }
+
+  private func scheduleRound(_ state: inout State) {
+    state.isTicking =
+      state.onChange != nil && !(state.ports.isIdle && state.wanted.requests.isEmpty)
+    guard state.isTicking else { return }
+    queue.asyncAfter(deadline: .now() + .milliseconds(PortProbe.intervalMilliseconds)) { [self] in
+      let onChange = self.state.withLock { state -> (@Sendable () -> Void)? in
+        let before = state.results
+        ask(&state, isRound: true)
+        scheduleRound(&state)
+        guard state.results != before else { return nil }
+        state.report = state.wanted.report(state.results)
+        return state.onChange
+      }
+      onChange?()
+    }
+  }
+
+  private func ask(_ state: inout State, isRound: Bool) {
+    var due: [HostProbes.Request] = []
+    func note(_ request: HostProbes.Request) -> Bool {
+      due.append(request)
+      return true
+    }
+    if isRound {
+      state.ports.ask()
+      state.requests.ask(note)
+    } else {
+      state.requests.askNew(note)
+    }
+    for request in due {
+      let client = state.client ?? Self.makeClient()
+      state.client = client
+      Task {
+        let outcome = await Self.send(request, with: client)
+        self.state.withLock { $0.requests.record(outcome, of: request) }
+      }
+    }
+    state.results = state.ports.results()
+    for request in state.wanted.requests {
+      state.results.outcomes[request.endpoint] = state.requests.outcome(of: request)
+    }
+  }
+
+  private static func makeClient() -> HTTPClient {
+    var configuration = HTTPClient.Configuration(redirectConfiguration: .disallow)
+    configuration.timeout.connect = timeout
+    configuration.connectionPool.retryConnectionEstablishment = false
+    return HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
+  }
+
+  /// Each check has a connection of its own, as a new client has. The body is not read.
+  private static func send(_ check: HostProbes.Request, with client: HTTPClient) async
+    -> ProbeOutcome
+  {
+    var request = HTTPClientRequest(url: "http://\(check.endpoint)\(check.path)")
+    request.headers = ["Connection": "close", "User-Agent": "starling-probe"]
+    guard let response = try? await client.execute(request, timeout: timeout) else {
+      return .unanswered
+    }
+    // A short body is awaited, so that the server logs no broken connection.
+    await withTaskGroup(of: Void.self) { group in
+      group.addTask { _ = try? await response.body.collect(upTo: 1 << 16) }
+      group.addTask { try? await Task.sleep(for: .milliseconds(200)) }
+      await group.next()
+      group.cancelAll()
+    }
+    return (200..<400).contains(response.status.code) ? .answered : .unhealthy
+  }
+}

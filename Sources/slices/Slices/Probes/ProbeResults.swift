@@ -1,0 +1,64 @@
+public import Base
+
+/// The latest result of the probes of one target.
+public enum ProbeOutcome: String, Hashable, Sendable {
+  /// It has had no time to answer yet.
+  case waiting
+  case answered
+  case unanswered
+  /// An HTTP check got an answer with an error.
+  case unhealthy
+}
+
+/// The results of one node or host, keyed by an endpoint's slice address and the port of its service.
+public struct ProbeResults: Hashable, Sendable {
+  public var outcomes: [IPEndpoint: ProbeOutcome]
+
+  /// The most ports that one node or host probes.
+  public static let limit = 2_048
+
+  /// Nodes have no HTTP checks.
+  private static let listed: [ProbeOutcome] = [.answered, .unanswered, .waiting]
+
+  public init(_ outcomes: [IPEndpoint: ProbeOutcome] = [:]) { self.outcomes = outcomes }
+
+  /// Reads `json`, without what is not valid.
+  public init(json: JSON) {
+    outcomes = [:]
+    for outcome in Self.listed {
+      for item in (json[outcome.rawValue]?.array ?? []).prefix(Self.limit) {
+        if let name = item.string.flatMap({ IPEndpoint($0) }) { outcomes[name] = outcome }
+      }
+    }
+  }
+
+  /// One list for each outcome, also an empty one: a merge patch leaves what it does not name.
+  public var json: JSON {
+    var out: [String: JSON?] = [:]
+    for outcome in Self.listed {
+      let names = outcomes.filter { $0.value == outcome }.keys.sorted()
+      out[outcome.rawValue] = .array(names.map { .string("\($0)") })
+    }
+    return .object(out)
+  }
+}
+
+/// What a platform has measured of one endpoint.
+public struct EndpointProbes: Hashable, Sendable {
+  /// Keyed by the TCP port of the service.
+  public var ports: [UInt16: ProbeOutcome] = [:]
+  /// Whether the endpoint's node does not answer a gateway.
+  public var isNodeLost = false
+
+  public init() {}
+
+  /// Takes the outcomes of an endpoint's ports. Of two for one port the worse one counts.
+  public mutating func add(_ results: ProbeResults, of endpoint: ExportedEndpoint) {
+    for port in endpoint.ports where port.transport == .tcp {
+      guard let outcome = results.outcomes[IPEndpoint(endpoint.address, port: port.port)],
+        ports[port.port] != .unanswered, outcome != .waiting || ports[port.port] == nil
+      else { continue }
+      ports[port.port] = outcome
+    }
+  }
+}

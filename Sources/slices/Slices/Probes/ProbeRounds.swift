@@ -1,0 +1,128 @@
+/// Decides which targets are asked in each round, and when one counts as unanswered.
+///
+/// A round has a budget, so with more targets each is asked less often. One that misses an answer is asked in every round
+/// until it is judged. It counts rounds and no time, so a prober that is starved blames no target.
+public struct ProbeRounds<Target: Hashable & Sendable>: Sendable {
+  public struct Pace: Sendable {
+    /// The rounds from one question to the next, while the outcome stays.
+    public var period: Int
+    /// The misses in a row that decide, and those for a target that has never answered.
+    public var misses: Int
+    public var firstMisses: Int
+    /// The most questions of a round.
+    public var budget: Int
+    /// True if each question gets a `record`, so that none counts as missed in the next round.
+    public var awaitsResults = false
+
+    public init(period: Int, misses: Int, firstMisses: Int, budget: Int) {
+      self.period = period
+      self.misses = misses
+      self.firstMisses = firstMisses
+      self.budget = budget
+    }
+  }
+
+  private struct State: Sendable {
+    var target: Target
+    /// `nil` until a question has left.
+    var outcome: ProbeOutcome?
+    var askedIn: Int?
+    var isOpen = false
+    var misses = 0
+    var hasAnswered = false
+  }
+
+  /// Grows whenever an outcome changes.
+  public private(set) var version = 0
+  private let pace: Pace
+  private var states: [State] = []
+  private var places: [Target: Int] = [:]
+  private var round = 0
+  private var cursor = 0
+
+  public init(_ pace: Pace) { self.pace = pace }
+
+  /// Sets the targets, and forgets all others.
+  public mutating func expect(_ targets: [Target]) {
+    var (next, found) = ([State](), [Target: Int]())
+    for target in targets where found[target] == nil {
+      found[target] = next.count
+      next.append(places[target].map { states[$0] } ?? State(target: target))
+    }
+    (states, places, version) = (next, found, version + 1)
+  }
+
+  public func outcome(of target: Target) -> ProbeOutcome? {
+    places[target].flatMap { states[$0].outcome }
+  }
+
+  public func hasAnswered(_ target: Target) -> Bool {
+    places[target].map { states[$0].hasAnswered } ?? false
+  }
+
+  /// Begins a round. Record the answers that have come before.
+  ///
+  /// - Parameter send: asks a target. It returns false for a fault of the prober, which counts against no target.
+  public mutating func ask(_ send: (Target) -> Bool) {
+    round += 1
+    var left = pace.budget
+    for index in states.indices {
+      if states[index].isOpen, !pace.awaitsResults { record(.unanswered, at: index) }
+      guard left > pace.budget / 2, !states[index].isOpen,
+        (1..<limit(at: index)).contains(states[index].misses)
+      else { continue }
+      ask(index, send)
+      left -= 1
+    }
+    for _ in states.indices where left > 0 {
+      cursor = (cursor + 1) % states.count
+      guard !states[cursor].isOpen,
+        states[cursor].askedIn.map({ round - $0 >= pace.period }) ?? true
+      else { continue }
+      ask(cursor, send)
+      left -= 1
+    }
+  }
+
+  /// Asks the targets that were never asked, between two rounds.
+  public mutating func askNew(_ send: (Target) -> Bool) {
+    for index in states.indices.filter({ states[$0].askedIn == nil }).prefix(pace.budget) {
+      ask(index, send)
+    }
+  }
+
+  /// Takes the result of a question. A late answer counts too.
+  public mutating func record(_ outcome: ProbeOutcome, of target: Target) {
+    if let index = places[target] { record(outcome, at: index) }
+  }
+
+  private func limit(at index: Int) -> Int {
+    states[index].hasAnswered ? pace.misses : pace.firstMisses
+  }
+
+  private mutating func ask(_ index: Int, _ send: (Target) -> Bool) {
+    states[index].askedIn = round
+    states[index].isOpen = send(states[index].target)
+    if !states[index].isOpen {
+      states[index].misses = 0
+    } else if states[index].outcome == nil {
+      set(.waiting, at: index)
+    }
+  }
+
+  private mutating func record(_ outcome: ProbeOutcome, at index: Int) {
+    states[index].isOpen = false
+    if outcome == .answered {
+      (states[index].misses, states[index].hasAnswered) = (0, true)
+    } else {
+      states[index].misses = min(states[index].misses + 1, limit(at: index))
+      guard states[index].misses == limit(at: index) else { return }
+    }
+    set(outcome, at: index)
+  }
+
+  private mutating func set(_ outcome: ProbeOutcome, at index: Int) {
+    if states[index].outcome != outcome { version += 1 }
+    states[index].outcome = outcome
+  }
+}

@@ -1,0 +1,22 @@
+/// How far the clients of an exported Service get that are no Pods of the slice, such as those of its load balancer.
+public enum OutsideReach: String, CaseIterable, Hashable, Sendable {
+  /// They need a Pod in the Service's cluster.
+  case local
+  /// The Service has a front door, if the slice allows one.
+  case frontDoor
+}
+
+extension ServiceExport {
+  /// Returns true if it has outside clients that cannot follow it to other clusters.
+  public func strandsOutsideClients(under traffic: SliceTraffic) -> Bool {
+    outside == .local || (outside == .frontDoor && !traffic.allowsFrontDoors)
+  }
+
+  /// Says so, for people.
+  public var strandingWarning: String {
+    let cure = outside == .local ? "a front door" : "traffic.frontDoor"
+    return
+      "the outside clients of \(service) in \(cluster) stay on its Pods there, and are refused "
+      + "when those have gone; they need \(cure)"
+  }
+}

@@ -1,0 +1,94 @@
+import Base
+import NodeObjects
+import Slices
+import Testing
+
+@testable import Nodes
+
+/// The node's cluster has the block 10.11.16.0/20; b has 32.0 and c has 48.0.
+@Suite struct NodeFailoverTests {
+  private let b = "10.11.32.7:80"
+  private let c = "10.11.48.7:80"
+  private let own = "10.11.16.78:80"
+
+  private func slice(nodes: Int = 0) throws -> SlicePart {
+    let tiers: [JSON] = [b, c, own].map { ["targets": [.string($0)]] }
+    let neighbours: [JSON] = (0..<nodes).map {
+      [
+        "address": .string("10.11.16.\(100 + $0)"), "underlay": .string("192.0.2.\(100 + $0)"),
+        "behind": [.string("10.11.17.\($0)/32")],
+      ]
+    }
+    let part: JSON = [
+      "name": "blue", "overlay": "service", "cidr": "10.11.0.0/16", "block": "10.11.16.0/20",
+      "nodeAddress": "10.11.16.40", "network": 5, "nodes": .array(neighbours),
+      "endpoints": [
+        [
+          "address": "10.11.16.78", "target": "10.100.0.3",
+          "ports": [["transport": "TCP", "port": 80]],
+        ]
+      ],
+      "diversions": [
+        [
+          "clusterIP": "10.96.0.20:80", "transport": "TCP", "permille": 1000,
+          "targets": [.string(b)],
+        ]
+      ],
+      "fallbacks": [
+        ["service": "shop/web", "transport": "TCP", "port": 80, "tiers": .array(tiers)]
+      ],
+    ]
+    return try NodeDocument(["role": "node", "underlay": "192.0.2.11", "slices": [part]]).slices[0]
+  }
+
+  private func blocks(_ thirds: [Int]) throws -> AnsweringBlocks {
+    AnsweringBlocks(thirds.compactMap { IPPrefix("10.11.\($0).0/20") }, in: try slice())
+  }
+
+  /// Returns what takes the place of b's endpoint, and the share that stays diverted.
+  private func outcome(answering thirds: [Int]?) throws -> String {
+    var slices = [try slice()]
+    let failover = NodeFailover(
+      &slices, answering: try thirds.map { ["blue": try blocks($0)] } ?? [:], attachments: [])
+    let targets = failover.targets(for: .init(try #require(IPEndpoint(b)), .tcp))
+    return "\(targets?.map(\.description).joined() ?? "itself") \(slices[0].diversions[0].permille)"
+  }
+
+  @Test func theFirstTierThatAnswersTakesOver() throws {
+    #expect(try outcome(answering: [32, 48]) == "itself 1000")
+    #expect(try outcome(answering: [48]) == "\(c) 1000")
+    #expect(try outcome(answering: []) == "10.100.0.3:80 0")
+  }
+
+  @Test func withoutWordOfTheGatewaysNothingChanges() throws {
+    #expect(try outcome(answering: nil) == "itself 1000")
+  }
+
+  @Test func aClusterAnswersIfAnyLiveGatewayReachesIt() throws {
+    let keys = [1, 2].map { GatewayProbes.Key(slice: "blue", gateway: IPAddress(v4: $0)) }
+    var probes = GatewayProbes()
+    probes.expect(keys, in: ["blue"])
+    probes.told(try blocks([32]), by: keys[0])
+    #expect(probes.answering.isEmpty)
+    let heard = AnsweringBlocks(payload: try blocks([48]).payload[...])
+    probes.told(try #require(heard), by: keys[1])
+    #expect(try probes.answering == ["blue": blocks([32, 48])])
+    for _ in 0..<5 {
+      _ = probes.ask()
+      probes.answered(keys[1])
+    }
+    #expect(try probes.answering == ["blue": blocks([48])])
+  }
+
+  @Test(arguments: [(0, 0), (1, 1), (4, 4), (5, 0)])
+  func aGatewayNamesLostNodesUnlessItMissesMost(silent: Int, named: Int) throws {
+    var probes = NodeProbes()
+    let part = try slice(nodes: 6)
+    probes.expect([part])
+    for round in 0..<6 {
+      probes.ask { _ in true }
+      for node in part.nodes.dropFirst(round == 0 ? 0 : silent) { probes.answered(node.address) }
+    }
+    #expect(probes.lost()["blue"] ?? [] == part.nodes.prefix(named).map(\.underlay))
+  }
+}
