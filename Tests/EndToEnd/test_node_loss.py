@@ -29,7 +29,7 @@ def test_the_nodes_of_both_peers_lose_power_in_turn_and_return(lab, eu):
         workloads.concentrate_on(node)
         outage = disruptions.lose_power(lab, node)
         disruptions.assert_recovery_in_order(outage)
-        disruptions.assert_stale_ports_harm_the_twin_too(lab, outage)
+        disruptions.assert_stale_ports_work(lab, outage)
         disruptions.replace_clients(lab)
         assert workloads.identities() == identities
 

@@ -64,15 +64,5 @@ def test_doctor_names_the_lost_peer_from_both_clusters(loss):
     assert [finding.result()["code"] for finding in loss.findings] == ["PeerDegraded"] * 2
 
 
-def test_a_reused_port_fails_only_where_it_does_with_a_plain_service(lab, loss):
-    disruptions.assert_stale_ports_harm_the_twin_too(lab, loss.outage)
-
-
-@pytest.mark.xfail(strict=True, raises=AssertionError,
-                   reason="other clusters call the Pod of a dead node until Kubernetes marks that node")
-def test_requests_into_the_cluster_do_not_wait_for_kubernetes(loss):
-    requests = loss.outage.inbound.requests
-    before = sorted((one for one in requests if one.began < loss.outage.marked), key=lambda one: one.began)
-    # The test sees the mark some time after Kubernetes has set it.
-    latest = before[-2 * disruptions.FINAL_ANSWERS:]
-    assert {one for one in latest if one.error} <= disruptions.from_stale_ports(requests)
+def test_a_reused_port_does_not_fail(lab, loss):
+    disruptions.assert_stale_ports_work(lab, loss.outage)

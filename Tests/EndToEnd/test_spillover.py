@@ -15,6 +15,8 @@ from lab.installed import NAMESPACE, contexts, kubectl
 class Names(FleetCase):
     def test_names_follow_the_capacity(self):
         self.form()
+        # No server listens at these addresses.
+        self.change(traffic={"skipProbes": ["shop/api"]})
         for cluster in (self.a, self.b, self.c):
             cluster.export("shop", "api", 80, [f"10.100.0.{10 + number}" for number in range(4)], demo.SLICE)
 
@@ -29,7 +31,7 @@ class Names(FleetCase):
         serves(3, "a 33% (local, 1 ready, usually 4); b 33% (spillover to remote); c 33%")
         for name in "ac":
             self.a.cli("label", name, "region=eu")
-        self.change(traffic={"policies": [{"services": ["shop/api"]}]})
+        self.change(traffic={"skipProbes": ["shop/api"], "policies": [{"services": ["shop/api"]}]})
         serves(3, "c 67% (spillover to region)")
 
 

@@ -25,7 +25,7 @@ NETWORK = ("ip -br link; ip rule; ip -6 rule; ip -4 route show table all; ip -6 
 # The usual time limits are for real processors.
 ANSWER, WAIT = "--request-timeout 5m", "--wait-timeout 5m"
 # linux/capability.h
-NET_BIND_SERVICE, NET_ADMIN = 1 << 10, 1 << 12
+NET_BIND_SERVICE, NET_ADMIN, NET_RAW = 1 << 10, 1 << 12, 1 << 13
 
 
 @pytest.fixture(scope="module")
@@ -133,7 +133,7 @@ def test_the_package_from_install_to_purge(package, guest, sites):
     process = unit(guest, "MainPID")
     status = dict(line.split(":\t", 1) for line in guest.run(f"cat /proc/{process}/status").splitlines())
     assert "0" not in status["Uid"].split()
-    assert int(status["CapEff"], 16) == int(status["CapBnd"], 16) == NET_BIND_SERVICE | NET_ADMIN
+    assert int(status["CapEff"], 16) == int(status["CapBnd"], 16) == NET_BIND_SERVICE | NET_ADMIN | NET_RAW
     # 2 is a filter of system calls (proc(5)).
     assert (status["NoNewPrivs"], status["Seccomp"]) == ("1", "2")
 

@@ -106,8 +106,9 @@ def arguments():
     kind.add_argument("--nodes", type=int, nargs="+", choices=cluster.SIZES, default=list(cluster.SIZES))
     kind.add_argument("--changes", type=int, default=8, help="replaced Pods of each kind")
     kind.add_argument("--earlier", help="a folder with another starling-node and starling-node-feed, to idle beside")
-    kind = add("failover", failover.main, "requests while real clusters lose Pods and nodes of Starling (root)")
-    kind.add_argument("--only", choices=failover.PARTS, help="deletions, a drain and an upgrade, or two power losses")
+    kind = add("failover", failover.main, "requests while real clusters and hosts lose Pods, nodes and servers (root)")
+    kind.add_argument("--only", choices=failover.PARTS,
+                      help="deletions, a drain and an upgrade; two power losses; exports that move or fall silent; a crash")
     kind = add("diagnosis", diagnosis.main, "doctor, the dashboard and a scrape (root, chromedriver)")
     kind.add_argument("--peers", type=int, default=30)
     kind.add_argument("--services", type=int, default=1000)

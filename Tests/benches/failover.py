@@ -1,22 +1,26 @@
-"""How long requests fail when a real cluster loses Pods and nodes of Starling, with Kubernetes' default timings."""
+"""How long requests fail when real clusters and hosts lose Pods, nodes and servers, with Kubernetes' default timings."""
 
 import argparse
 import contextlib
 import os
 import sys
-from collections.abc import Iterator
+import time
+from collections.abc import Iterator, Sequence
 
-from lab import disruptions, installed
+from lab import clusters, demo, disruptions, export_failures, front_door, host_failures, installed, twins
 from lab.disruptions import Outage
+from lab.export_failures import Event
 from lab.kube import world
+from lab.kube.node import Node
 from lab.kube.traits import Traits
 from lab.request_stream import Request, RequestStream, Streams
-from lab.workloads import Workloads
+from lab.twin_calls import IMPORT, SERVICE, TWIN, Calls
+from lab.workloads import GATEWAYS, SERVERS, Selector, Workloads
 
 # A slower request counts as failed, as it would for a client with this timeout.
 TIMEOUT_SECONDS = 2
-# Requests may fail for this time after the loss of a node, and after Kubernetes has marked its Pods.
-GOAL_SECONDS = 5
+# The goals for the start of the last failed new connection, in seconds after the event.
+LOSS_SECONDS, LEADER_SECONDS, SILENCE_SECONDS = 3, 10, 5
 
 Figures = dict[str, object]
 
@@ -26,15 +30,14 @@ def failed(stream: RequestStream) -> list[Request]:
 
 
 class Results:
-    def __init__(self, lab: world.World) -> None:
-        self._lab = lab
+    def __init__(self) -> None:
         self.figures: Figures = {}
         self.misses: list[str] = []
 
     @contextlib.contextmanager
-    def planned(self, event: str) -> Iterator[Streams]:
+    def planned(self, event: str, lab: world.World) -> Iterator[Streams]:
         """Counts the requests during an event that must not lose any."""
-        with disruptions.both_directions(event, self._lab) as running:
+        with disruptions.both_directions(event, lab) as running:
             yield running
         count = sum(len(failed(stream)) for stream in running.streams)
         self.figures[f"{event}_failed"] = count
@@ -42,27 +45,35 @@ class Results:
         if count or running.failures:
             self.misses.append(event)
 
-    def add_outage(self, event: str, outage: Outage) -> None:
+    def add_seconds(self, name: str, seconds: float, goal: float) -> None:
+        self.figures[f"{name}_s"] = round(seconds, 1)
+        if seconds > goal:
+            self.misses.append(name)
+
+    def add_outage(self, event: str, outage: Outage, goal: float) -> None:
         """Records the seconds from the loss of power. A failed request counts at its start."""
-        outbound, inbound = failed(outage.outbound), failed(outage.inbound)
-        # A request from the port of an unanswered one fails with any Service, so those are counted beside the twin's.
-        repeats = disruptions.from_stale_ports(outage.inbound.requests)
-        inbound = [one for one in inbound if one not in repeats]
-        self.figures[f"{event}_inbound_stale_ports"] = len(repeats)
-        self.figures[f"{event}_plain_stale_ports"] = len(disruptions.from_stale_ports(outage.outbound.control))
-        times = {
-            "last_outbound_failure": max((one.began for one in outbound), default=outage.began),
-            "last_inbound_failure": max((one.began for one in inbound), default=outage.began),
-            "pods_marked": outage.marked, "peer_returned": outage.peer_returned,
-            "gateway_returned": outage.gateway_returned}
+        for way, stream, limit in (("outbound", outage.outbound, LOSS_SECONDS), ("inbound", outage.inbound, goal)):
+            last = max((one.began for one in failed(stream)), default=outage.began)
+            self.add_seconds(f"{event}_last_{way}_failure", last - outage.began, limit)
+        times = {"pods_marked": outage.marked, "peer_returned": outage.peer_returned,
+                 "gateway_returned": outage.gateway_returned}
         self.figures |= {f"{event}_{name}_s": round(time - outage.began, 1) for name, time in times.items()}
-        # Between these times only the requests to the dead server may fail.
-        between = [one for one in outage.inbound.requests if outage.began + GOAL_SECONDS < one.began < outage.marked]
-        self.figures[f"{event}_inbound_failed_share"] = round(len(set(between) & set(inbound)) / len(between), 2)
-        if times["last_outbound_failure"] > outage.began + GOAL_SECONDS:
-            self.misses.append(f"{event}_outbound")
-        if times["last_inbound_failure"] > outage.marked + GOAL_SECONDS:
-            self.misses.append(f"{event}_inbound")
+
+    def add_event(self, name: str, event: Event, goal: float | None) -> None:
+        """Without a goal in seconds, no new connection may fail."""
+        self.figures[f"{name}_failed"] = f"{len(event.failed())} of {sum(one.mode == 'new' for one in event.calls if one.target != TWIN)}"
+        if goal is not None:
+            self.add_seconds(f"{name}_last_failure", event.last_failure(), goal)
+        elif event.failed():
+            self.misses.append(name)
+        self.add_beside_twin(name, event, ["kept"])
+
+    def add_beside_twin(self, name: str, event: Event, modes: Sequence[str]) -> None:
+        """`kept` is a client that uses one connection until that fails."""
+        for mode in modes:
+            for target in sorted({one.target for one in event.calls if one.mode == mode}):
+                self.figures[f"{name}_{mode}_{target}"] = (
+                    f"{len(event.failed(mode, [target]))} failed, the last after {event.last_failure(mode, [target]):.1f} s")
 
 
 def planned_events(lab: world.World, results: Results) -> None:
@@ -70,36 +81,117 @@ def planned_events(lab: world.World, results: Results) -> None:
     workloads, (first, second, _) = Workloads(cluster), cluster.nodes
     # The cordon keeps the peers on the nodes that can be lost.
     with workloads.cordoned(first):
-        with results.planned("delete_each_peer") as running:
+        with results.planned("delete_each_peer", lab) as running:
             disruptions.delete_each_peer(cluster, running)
-        with results.planned("delete_both_peers") as running:
+        with results.planned("delete_both_peers", lab) as running:
             disruptions.delete_all_peers(cluster, running)
         workloads.concentrate_on(second)
-        with results.planned("drain") as running:
+        with results.planned("drain", lab) as running:
             disruptions.drain(cluster, second, running)
-        with results.planned("upgrade"):
+        with results.planned("upgrade", lab):
             if installed.starling("upgrade", "--context=eu", "--context=us", "--tag", os.environ["STARLING_TEST_TAG"]):
                 raise RuntimeError("starling upgrade failed")
 
 
+def _lose_node(lab: world.World, node: Node, pair: twins.Twins, results: Results, event: str, goal: float) -> None:
+    """The node has one of the two Pods of `pair`, whose clients are in both clusters."""
+    cluster = lab.clusters["eu"]
+    for place in (cluster.control_plane, node):
+        Workloads(cluster).place(Selector(pair.here.namespace, "app=server"), place)
+    pair.here.settle(2)
+    address = pair.there.kubectl("get", "service/web", "-o", "jsonpath={.spec.clusterIP}")
+    flows = [f"kept,{SERVICE},{address},80"] * 8
+    callers = {"local": pair.calls(["member"], ["new", "kept"], with_import=True),
+               "remote": Calls({"member": [*pair.there.python("member"), "-c", twins.PROGRAM, "call", *flows]}, ["kept"])}
+    with contextlib.ExitStack() as stack:
+        for calls in callers.values():
+            calls.start()
+            stack.callback(calls.stop)
+            calls.wait_for_answers(SERVICE, "here")
+        callers["local"].wait_for_answers(IMPORT, "here")
+        outage = disruptions.lose_power(lab, node)
+    results.add_outage(event, outage, goal)
+    for name, calls in callers.items():
+        results.add_beside_twin(f"{event}_{name}", export_failures.since(outage.began, calls), ["new", "kept"])
+
+
 def power_losses(lab: world.World, results: Results) -> None:
     cluster = lab.clusters["eu"]
-    for event, node in zip(("first_loss", "second_loss"), cluster.nodes[1:], strict=True):
-        Workloads(cluster).concentrate_on(node)
-        results.add_outage(event, disruptions.lose_power(lab, node))
+    workloads, (first, second, third) = Workloads(cluster), cluster.nodes
+    with twins.deployed(list(lab.clusters), nodeName=first.name) as pair:
+        pair.wait_until_joined()
+        pair.here.scale(2)
+        pair.here.settle(2)
+        pair.there.start_clients(twins.client("member"))
+        pair.there.scale(0)
+        pair.there.settle(0)
+        workloads.place(SERVERS, second)
+        workloads.place(GATEWAYS, second)
+        workloads.wait_until_spread(GATEWAYS)
+        workloads.lead_from(third)
+        _lose_node(lab, second, pair, results, "node", LOSS_SECONDS)
+        # Kubernetes would replace the lost Pod only after five minutes.
+        pair.here.kubectl("delete", "pods", "-l", "app=server", f"--field-selector=spec.nodeName={second.name}", "--force")
+        pair.here.settle(2)
+        workloads.concentrate_on(third)
+        _lose_node(lab, third, pair, results, "leaders_node", LEADER_SECONDS)
 
 
-PARTS = {"planned": planned_events, "power": power_losses}
+def silent_exports(lab: world.World, results: Results) -> None:
+    eu, us, asia = lab.clusters.values()
+    for name, calls in front_door.there_and_back([eu, us]).items():
+        results.add_event(f"move_{name}", Event(0, calls), None)
+    with twins.deployed([eu.name, us.name], nodeName=eu.control_plane.name) as pair:
+        pair.wait_until_joined()
+        results.add_event("policy", export_failures.policy_shuts_off(pair), SILENCE_SECONDS)
+        results.add_event("spillover", export_failures.spillover_meets_a_policy(pair), None)
+        third = twins.Site(asia.name, pair.here.namespace)
+        third.kubectl("create", "namespace", third.namespace)
+        third.kubectl("label", "namespace", third.namespace, "starling.dev/slice=default")
+        third.apply(twins.server("third"), *twins.services([""], type="ClusterIP"), *twins.exports())
+        third.settle()
+        event = export_failures.exporter_lost_without_api_server(pair, eu, us, left="third")
+        results.add_event("no_api_server", event, LOSS_SECONDS)
+
+
+def host_crash(results: Results) -> None:
+    with clusters.Lab() as lab:
+        story = demo.Demo(lab, lambda text: None)
+        story.form_cluster_set()
+        story.push_slice()
+        a, b, c = lab.clusters.values()
+        server, _ = host_failures.Server(lab, b), host_failures.Server(lab, c)
+        with host_failures.Client(a) as client:
+            client.wait_for("b", "c")
+            server.wait_until_probed()
+            began = time.time()
+            server.crash()
+            client.wait_for("c", count=100)
+        results.add_event("host_crash", Event(began, [one for one in client.calls if one.began >= began]), SILENCE_SECONDS)
+
+
+PARTS = ("planned", "power", "exports", "hosts")
 
 
 def main(options: argparse.Namespace) -> Figures:
     world.end_on_signals()
-    with _output_on_standard_error(), world.started([Traits("eu", nodes=3), Traits("us")]) as lab:
-        disruptions.install_beside_the_control_plane(lab)
-        results = Results(lab)
-        for name in [options.only] if options.only else PARTS:
-            PARTS[name](lab, results)
-        return results.figures | {"failed": results.misses}
+    parts, results = [options.only] if options.only else PARTS, Results()
+    with _output_on_standard_error():
+        if {"planned", "power"}.intersection(parts):
+            with world.started([Traits("eu", nodes=3), Traits("us")]) as lab:
+                disruptions.install_beside_the_control_plane(lab)
+                for name, run in (("planned", planned_events), ("power", power_losses)):
+                    if name in parts:
+                        run(lab, results)
+        if "exports" in parts:
+            with world.started([Traits("eu"), Traits("us"), Traits("asia")]) as lab:
+                contexts = [f"--context={name}" for name in lab.clusters]
+                if installed.starling("install", *contexts, "--registry", os.environ["STARLING_TEST_REGISTRY"]):
+                    raise RuntimeError("starling install failed")
+                silent_exports(lab, results)
+        if "hosts" in parts:
+            host_crash(results)
+    return results.figures | {"failed": results.misses}
 
 
 @contextlib.contextmanager

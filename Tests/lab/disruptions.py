@@ -8,7 +8,7 @@ import dataclasses
 import os
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 
 from . import installed
 from .clusters import eventually
@@ -141,37 +141,24 @@ def lose_power(lab: World, node: Node, meanwhile: Callable[[], object] = lambda:
     return Outage(began, marked, peer_returned, gateway_returned, outbound, inbound)
 
 
-def from_stale_ports(requests: Sequence[Request]) -> set[Request]:
-    """The failed requests that got the source port of an earlier, unanswered one.
-
-    That one stays in the conntrack table of the client's node for two minutes, with the dead Pod that kube-proxy chose
-    (nf_conntrack_tcp_timeout_syn_sent in the kernel's nf_conntrack-sysctl.rst)."""
-    unanswered = [one for one in requests if one.is_unanswered]
-    return {one for one in requests if one.error
-            and any(earlier.source_port == one.source_port and earlier.began < one.began for earlier in unanswered)}
+def _has_waited(request: Request) -> bool:
+    """A patient client's repeated SYN gets a new endpoint. One with a timeout of 2 s would have failed."""
+    return bool(request.error or (request.repeats and request.seconds > 2))
 
 
-def assert_stale_ports_harm_the_twin_too(lab: World, outage: Outage) -> None:
-    """The kernel repeats a port only now and then, so this repeats some on purpose. The node is still off."""
-    def fails_again(cluster: Cluster, name: str, requests: Sequence[Request]) -> bool:
-        ports = [str(one.source_port) for one in requests if one.is_unanswered][-10:]
+def assert_stale_ports_work(lab: World, outage: Outage) -> None:
+    """The node of a client remembers the endpoint of an unanswered connection. The kernel repeats a port only now and then,
+    so this repeats some on purpose. The node is still off."""
+    for index, (cluster, stream) in enumerate(zip(lab.clusters.values(), (outage.outbound, outage.inbound), strict=True)):
+        ports = [str(one.source_port) for one in stream.requests if _has_waited(one)][-10:]
+        name = installed.name(1 - index)
         command = installed.client(cluster.name, installed.PROGRAM, "revisit", name, *ports, pod=_client(cluster))
         again = [Request.parse(line) for line in subprocess.check_output(command, input="", text=True).splitlines()]
-        count = sum(one.is_unanswered for one in again)
-        print(f"  {name}: {count} of {len(again)} requests from stale ports went unanswered", flush=True)
-        return count > 0
-
-    first, second = lab.clusters.values()
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        twin = pool.submit(fails_again, first, installed.PLAIN, outage.outbound.control)
-        inbound = pool.submit(fails_again, second, installed.name(0), outage.inbound.requests)
-        outbound = pool.submit(fails_again, first, installed.name(1), outage.outbound.requests)
-    assert twin.result() or not inbound.result(), "stale ports fail with the exported Service, and not with its twin"
-    assert not outbound.result(), "stale ports fail with a Service that has lost no Pod"
+        assert len(again) == len(ports) and not any(one.error for one in again), f"stale ports fail at {name}: {again}"
 
 
 def replace_clients(lab: World) -> None:
-    """New Pods have new addresses, so that the stale entries of one test fail no request of the next."""
+    """New Pods have new addresses, so that the stale entries of a plain Service fail no request of the next test."""
     for cluster in lab.clusters.values():
         cluster.kubectl("-n", NAMESPACE, "delete", "pod", _client(cluster))
     for index, cluster in enumerate(lab.clusters.values()):
@@ -179,11 +166,8 @@ def replace_clients(lab: World) -> None:
 
 
 def assert_recovery_in_order(outage: Outage) -> None:
-    """Requests out of the cluster did not wait for Kubernetes, and requests into it did not wait for the lost peer."""
-    outbound = outage.outbound.requests
-    last_failure = max((one.began for one in outbound if one.error), default=outage.began)
-    assert sum(last_failure < one.began < outage.marked for one in outbound) >= FINAL_ANSWERS, (
-        f"requests out of the cluster failed until {last_failure - outage.began:.1f} s")
-    late = [one for one in outage.inbound.requests if one.began >= outage.peer_returned]
-    failed = {one for one in late if one.error} - from_stale_ports(outage.inbound.requests)
-    assert late and not failed, f"requests into the cluster failed after the peer's return: {failed}"
+    """Requests in both directions waited neither for Kubernetes nor for the lost peer."""
+    for way, stream in (("out of", outage.outbound), ("into", outage.inbound)):
+        last_failure = max((one.began for one in stream.requests if _has_waited(one)), default=outage.began)
+        print(f"  requests {way} the cluster failed until {last_failure - outage.began:.1f} s", flush=True)
+        assert sum(last_failure < one.began < outage.marked for one in stream.requests) >= FINAL_ANSWERS

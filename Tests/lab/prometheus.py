@@ -16,7 +16,7 @@ from .kube import programs
 
 def program() -> pathlib.Path:
     """Downloads it once. No route leads out of a lab, so call this before one starts."""
-    return programs._conda("prometheus", ["prometheus=2.34.0"]) / "prometheus"
+    return programs.conda("prometheus", ["prometheus=2.34.0"]) / "prometheus"
 
 
 @contextlib.contextmanager

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from .clusters import eventually
 from .request_stream import HELD_UP_SECONDS, NEAR_SECONDS, SLOW_SECONDS, WAIT_SECONDS
 
-SERVICE, TWIN = "service", "twin"
+SERVICE, IMPORT, TWIN = "service", "import", "twin"
 # nf_conntrack_tcp_timeout_syn_sent, in the kernel's Documentation/networking/nf_conntrack-sysctl.rst.
 UNANSWERED_SECONDS = 120
 
@@ -25,7 +25,7 @@ class Call:
     client: str
     mode: str
     target: str
-    """SERVICE or TWIN."""
+    """SERVICE, IMPORT or TWIN."""
     began: float
     seconds: float
     answer: str

@@ -16,7 +16,7 @@ from .kube.manifests import manifest
 from .kube.node import Node
 from .kube.traits import JSON
 from .request_stream import WAIT_SECONDS
-from .twin_calls import SERVICE, TWIN, Call, Calls
+from .twin_calls import IMPORT, SERVICE, TWIN, Call, Calls
 
 PROGRAM = pathlib.Path(twin_pod.__file__).read_text()
 GRACE_SECONDS = 8
@@ -148,7 +148,8 @@ class Twins:
         finally:
             calls.stop()
 
-    def calls(self, clients: Sequence[str] = CLIENTS, modes: Sequence[str] = tuple(MODES)) -> Calls:
+    def calls(self, clients: Sequence[str] = CLIENTS, modes: Sequence[str] = tuple(MODES),
+              with_import: bool = False) -> Calls:
         """The clients keep the addresses that the Services have now."""
         def provisioned() -> dict[str, JSON] | None:
             found = {one["metadata"]["name"]: one for one in self.here.items("services")}
@@ -163,7 +164,9 @@ class Twins:
             ingress = found[name]["status"]["loadBalancer"]["ingress"][0]
             return str(ingress.get("ip") or ingress["hostname"])
 
-        return Calls({caller: [*self.interpreters[caller], "-c", PROGRAM, "call", *(
+        imports = {one["metadata"]["name"]: one for one in (self.here.items("serviceimports") if with_import else [])}
+        imported = [f"{mode},{IMPORT},{imports[MODES[mode]]['spec']['ips'][0]},80" for mode in modes if with_import]
+        return Calls({caller: [*self.interpreters[caller], "-c", PROGRAM, "call", *imported, *(
             f"{mode},{target},{host(caller, MODES[mode] + suffix)},80"
             for mode in modes for target, suffix in ((SERVICE, ""), (TWIN, "-twin")))]
             for caller in clients}, modes, self._failures)

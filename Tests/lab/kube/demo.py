@@ -1,4 +1,4 @@
-"""Two Kubernetes clusters on this machine: `starling install`, an export, a request by name, and a move."""
+"""Two Kubernetes clusters on this machine: `starling install`, an export, a request by name, and two moves."""
 
 import argparse
 import contextlib
@@ -9,7 +9,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 
-from .. import built_images, moving
+from .. import built_images, front_door, moving
 from ..clusters import eventually
 from . import images, machine, programs, registry, world
 from .cluster import Cluster
@@ -82,6 +82,12 @@ def show(lab: world.World, timeline: Timeline) -> None:
     requests = [one for stream in streams.streams for one in stream.requests]
     timeline.result |= {"move_requests": len(requests), "move_failed": sum(bool(one.error) for one in requests),
                         "move_ok": not streams.failures}
+    text = f"it moved again under a client of eu's load balancer ({front_door.ANNOTATION})"
+    with timeline.step("door", text), contextlib.redirect_stdout(sys.stderr):
+        calls = front_door.there_and_back([eu, us], with_traefik=False)["balancer"]
+    failed = sum(bool(one.error) for one in calls)
+    timeline.say(f"{'':21}{failed} of {len(calls)} requests failed; us answered {sum(one.place == 'us' for one in calls)}")
+    timeline.result |= {"door_requests": len(calls), "door_failed": failed, "door_ok": not failed}
 
 
 def main() -> int:
@@ -117,7 +123,7 @@ def main() -> int:
                     "To remove them: Ctrl-C")
                 with contextlib.suppress(SystemExit):
                     signal.pause()
-            return 0 if timeline.result.get("http_ok") and timeline.result.get("move_ok") else 1
+            return 0 if all(map(timeline.result.get, ("http_ok", "move_ok", "door_ok"))) else 1
     except (RuntimeError, OSError) as error:
         print(f"deploy/demo: {error}", file=sys.stderr)
         return 1

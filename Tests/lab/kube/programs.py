@@ -43,7 +43,7 @@ def cached(name: str, recipe: object, make: Callable[[pathlib.Path], None]) -> p
     return folder
 
 
-def _conda(name: str, packages: list[str]) -> pathlib.Path:
+def conda(name: str, packages: list[str]) -> pathlib.Path:
     def make(folder: pathlib.Path) -> None:
         if not shutil.which("micromamba"):
             raise LabError(NO_MICROMAMBA)
@@ -55,14 +55,14 @@ def _conda(name: str, packages: list[str]) -> pathlib.Path:
 
 def clients() -> pathlib.Path:
     """The folder of kubectl and helm."""
-    return _conda("clients", CLIENTS)
+    return conda("clients", CLIENTS)
 
 
 def servers(version: str = KUBERNETES) -> pathlib.Path:
     """The folder of the control plane, the kubelet, kube-proxy and CoreDNS."""
     # With a dash before the version, `cached` would take the folder for an outdated one of "servers".
     name = "servers" if version == KUBERNETES else f"servers.{version}"
-    return _conda(name, [package.replace(KUBERNETES, version) for package in SERVERS])
+    return conda(name, [package.replace(KUBERNETES, version) for package in SERVERS])
 
 
 def debian() -> pathlib.Path:

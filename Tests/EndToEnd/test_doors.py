@@ -1,0 +1,69 @@
+"""A node lets callers outside of the slice reach the endpoints of one Service, with real packets."""
+
+import socket
+
+import pytest
+from test_diversions import Case
+
+from lab import clusters, node_lab, wire
+
+
+class Doors(Case):
+    def outcome(self, pod, address):
+        try:
+            return self.get(pod, address, timeout=0.5)
+        except OSError as error:
+            return type(error).__name__
+
+    def becomes(self, pod, address, expected):
+        clusters.eventually(lambda: self.outcome(pod, address) == expected, 30, f"{expected} at {address}", 0.1)
+
+    def test_a_door_leads_to_its_service_alone_and_as_its_namespace(self):
+        family = self.family
+        a, b, both = self.sides("service")
+        node = a.nodes[0]
+        member, outsider = node.pod("member", "shop"), node.pod("outsider", "other")
+        self.serve(b.nodes[0].pod("web", "shop", export=77), "web")
+        self.serve(b.nodes[0].pod("db", "shop", export=78), "db")
+        web, db = family.at("b", 77), family.at("b", 78)
+        node.host.check(["nft", (
+            f"table {family.table} proxy {{ chain services {{ type nat hook prerouting priority dstnat; "
+            f"{family.table} daddr {self.cluster_ip} meta l4proto {{ tcp, udp }} th dport 80 dnat to {self.at(web)}; }}; }}")])
+        door = {"service": "shop/web", "targets": {"TCP": [self.at(web)], "UDP": [self.at(web)]}}
+
+        def settle(**settings):
+            node.settings = settings
+            a.write()
+
+        node.settings = {"doors": [door]}
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        self.reaches(member, self.cluster_ip, "web")
+        for address in (self.cluster_ip, web):
+            self.assertEqual(self.outcome(outsider, address), "ConnectionRefusedError")
+        self.assertRaises(ConnectionRefusedError, wire.ask, outsider, self.cluster_ip, 80, socket.SOCK_DGRAM)
+
+        # The caller may be a member that the peer has not seen yet.
+        settle(doors=[door], expectsSources=True)
+        self.becomes(outsider, self.cluster_ip, "TimeoutError")
+
+        opened = [door | {"open": True}]
+        settle(doors=opened)
+        self.becomes(outsider, self.cluster_ip, "web")
+        self.assertEqual([self.outcome(outsider, address) for address in (web, db)], ["web", "TimeoutError"])
+        self.assertEqual(self.outcome(member, db), "db")
+
+        for group, expected in (("pay", "ConnectionRefusedError"), ("shop", "web")):
+            settle(doors=opened, access={"enforced": True, "groups": {"_all": node.sources[family], "pay": node.sources[family]},
+                                         "outbound": [{"permits": [{"rule": "one", "group": group}]}]})
+            self.becomes(outsider, self.cluster_ip, expected)
+        # A member does not gain the door's permissions.
+        self.assertEqual(self.outcome(member, self.cluster_ip), "ConnectionRefusedError")
+        node.host.check(["nft", "--check", node.host.check(["nft", "list", "table", "inet", "starling-node"])])
+
+
+@pytest.mark.full
+class DoorsIPv6(Doors):
+    families = (node_lab.V6,)
+    cluster_ip = "fd96::20"

@@ -1,0 +1,48 @@
+"""Clients outside of the slice, on real clusters. `test_doors.py` has the nodes' rules alone."""
+
+import json
+
+import pytest
+
+from lab import front_door, installed, twins
+from lab.clusters import eventually
+from lab.front_door import ANNOTATION, Customer
+from lab.isolation import call
+from lab.ordinary_changes import Application, read_slice
+from lab.request_stream import WAIT_SECONDS
+from lab.shared_install import output
+
+
+@pytest.mark.parametrize("with_traefik", [True, pytest.param(False, marks=pytest.mark.slow)])
+def test_a_move_costs_outside_clients_no_request(lab, with_starling, with_traefik):
+    requests = front_door.there_and_back(list(lab.clusters.values()), with_traefik)
+    assert [one for calls in requests.values() for one in calls if one.error] == []
+
+
+def test_the_annotation_turns_a_refusal_into_an_answer(lab, with_starling, namespace):
+    here = twins.Site("eu", namespace)
+    for application in (Application("eu", "web", 0, namespace=namespace), Application("us", "web", namespace=namespace)):
+        front_door.start(application)
+    here.kubectl("patch", "service/web", "-p", '{"spec": {"type": "LoadBalancer"}}')
+    outsider = twins.client("outsider")
+    outsider["metadata"]["labels"] = {"starling.dev/opt-out": "true"}
+    here.start_clients(outsider)
+    front_door.wait_until_borrowed(here)
+
+    def outsider_gets(text):
+        eventually(lambda: text in call("eu", namespace, "outsider", "web", seconds=2), WAIT_SECONDS, text, 0.5)
+
+    with Customer("balancer", front_door.address_of(here, "web")) as customer:
+        eventually(lambda: ANNOTATION in json.dumps(installed.findings("eu").get("OutsideClientsUnserved", "")),
+                   WAIT_SECONDS, "doctor names the annotation", 2)
+        customer.wait_for("ConnectionRefusedError")
+        outsider_gets("refused")
+        changed = read_slice()
+        changed["spec"]["traffic"]["policies"] = [{"services": [f"{namespace}/web"], "order": ["remote"]}]
+        assert f"outside clients of {namespace}/web in eu" in output("plan", "-f", "-", text=json.dumps(changed))
+
+        here.kubectl("annotate", "service/web", f"{ANNOTATION}=true")
+        customer.wait_for("us")
+        outsider_gets("web-")
+        here.kubectl("patch", "service/web", "-p", '{"spec": {"loadBalancerSourceRanges": ["203.0.113.0/24"]}}')
+        customer.wait_for("TimeoutError", count=1)

@@ -1,0 +1,128 @@
+"""What node agents measure, and what they do without a peer or an API server, with real packets."""
+
+import contextlib
+import json
+import select
+import socket
+
+import pytest
+from test_diversions import Case
+
+from lab import clusters, node_lab, wire
+
+
+class Feed(wire.Worker):
+    """Tells a gateway's agent which blocks its tunnels reach, as its feed does."""
+
+    def __init__(self, side, family):
+        self.path, self.slice = side.lab.directory / f"{side.name}-gw0.json.answering", family.slice
+        self.blocks = [family.blocks["b"]]
+        super().__init__([])
+
+    def step(self):
+        self.path.with_suffix(".next").write_text(json.dumps({self.slice: self.blocks}))
+        self.path.with_suffix(".next").rename(self.path)
+        self.ended.wait(0.2)
+
+
+class Failover(Case):
+    def status(self, name):
+        return json.loads((self.lab.directory / f"{name}.json.status").read_text())
+
+    def proxy(self, node, address):
+        """What kube-proxy does for the Service."""
+        table = f"table {self.family.table} proxy"
+        node.host.check(["nft", (
+            f"add {table}; flush {table}; {table} {{ chain services {{ type nat hook prerouting priority dstnat; "
+            f"{self.family.table} daddr {self.cluster_ip} meta l4proto {{ tcp, udp }} th dport 80 "
+            f"dnat to {self.at(address)}; }}; }}")])
+
+    def test_a_node_leaves_a_silent_cluster_while_kube_proxy_keeps_to_it(self):
+        family = self.family
+        a, b, both = self.sides("service")
+        node = a.nodes[0]
+        client, outsider = node.pod("client", "shop"), node.pod("outsider", "other")
+        self.serve(node.pod("near", "shop", export=70), "near")
+        self.serve(a.nodes[1].pod("next", "shop", export=71), "next")
+        self.serve(b.nodes[0].pod("remote", "shop", export=77), "remote")
+        remote = family.at("b", 77)
+        tiers = [[remote], [family.at("a", 70), family.at("a", 71)]]
+        node.settings = {"fallbacks": [{
+            "service": "shop/web", "transport": "TCP", "port": 80,
+            "tiers": [{"targets": list(map(self.at, tier))} for tier in tiers]}]}
+        self.proxy(node, remote)
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        with Feed(a, family) as feed:
+            self.reaches(client, self.cluster_ip, "remote")
+            feed.blocks = []
+            clusters.eventually(lambda: self.get(client, self.cluster_ip) != "remote", 30, "the node fails over", 0.1)
+            self.assertEqual({self.get(client, self.cluster_ip) for _ in range(40)}, {"near", "next"})
+            # A client that has chosen this very endpoint gets no other, and an outsider gains nothing.
+            self.assertEqual(self.get(client, remote), "remote")
+            self.refused(outsider, self.cluster_ip)
+            feed.blocks = [family.blocks["b"]]
+            self.reaches(client, self.cluster_ip, "remote")
+        self.assertEqual(self.status("a-node0")["problem"], "")
+
+    def test_an_unanswered_connection_leaves_no_entry_that_fails_the_next(self):
+        family = self.family
+        a, b, both = self.sides("service")
+        node = a.nodes[0]
+        client = node.pod("client", "shop")
+        lost = b.nodes[0].pod("lost", "shop", export=77)
+        self.serve(lost, "lost")
+        self.serve(b.nodes[1].pod("left", "shop", export=78), "left")
+        self.proxy(node, family.at("b", 77))
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        self.reaches(client, self.cluster_ip, "lost")
+        self.reaches(client, family.at("b", 78), "left")
+        b.nodes[0].host.ip("link set eth0 down")
+
+        def connect(seconds):
+            with wire.open_socket(client, self.cluster_ip, socket.SOCK_STREAM) as link:
+                link.bind(("", 40_000))
+                link.settimeout(seconds)
+                link.connect((self.cluster_ip, 80))
+
+        self.assertRaises(TimeoutError, connect, 0.5)
+        self.proxy(node, family.at("b", 78))
+        # By the kernel's default the entry would last for two minutes.
+        connect(20)
+        expected = {family.slice: [b.nodes[0].underlay]}
+        clusters.eventually(lambda: self.status("b-gw0").get("lostNodes") == expected, 30, "the node is lost", 0.1)
+        b.nodes[0].host.ip("link set eth0 up")
+        clusters.eventually(lambda: "lostNodes" not in self.status("b-gw0"), 30, "the node is back", 0.1)
+
+    def test_probes_meet_the_nodes_filters_and_not_the_application(self):
+        a, _, _ = self.sides("service")
+        node = a.nodes[0]
+        pod, name = node.pod("server", "shop", export=70), self.at(self.family.at("a", 70))
+        target = self.family.pod(0, 2)
+
+        def becomes(outcome):
+            clusters.eventually(lambda: self.status("a-node0").get("probes", {}).get(outcome) == [name], 30, outcome, 0.1)
+
+        with contextlib.closing(wire.open_socket(pod, target, socket.SOCK_STREAM)) as listener:
+            listener.bind((target, 80))
+            listener.listen()
+            a.start()
+            becomes("answered")
+            # As a NetworkPolicy that does not admit the slice.
+            node.host.check(["nft", "add table inet wall; add chain inet wall pods { type filter hook forward priority 0; };"
+                             f"add rule inet wall pods {self.family.table} saddr {self.family.cidr} drop"])
+            becomes("unanswered")
+            node.host.check(["nft", "delete table inet wall"])
+            becomes("answered")
+            self.assertEqual(select.select([listener], [], [], 0)[0], [])
+        becomes("unanswered")
+        self.assertEqual(self.status("a-node0")["problem"], "")
+
+
+@pytest.mark.full
+class FailoverIPv6(Failover):
+    families = (node_lab.V6,)
+    cluster_ip = "fd96::20"
