@@ -442,8 +442,8 @@ MUTANTS = [
     ),
     (
         "twins: nodes have no local Pods for outside clients", BORROWED,
-        "local: sharesLoad && !far.isEmpty ? near : []",
-        "local: sharesLoad && !far.isEmpty && !MUTANT ? near : []",
+        "local: sharesLoad && !hasDoor && !far.isEmpty ? near : []",
+        "local: sharesLoad && !hasDoor && !far.isEmpty && !MUTANT ? near : []",
     ),
     (
         "twins: a stand-in takes the name of a deleted Service", CLAIMS,

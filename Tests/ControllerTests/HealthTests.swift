@@ -7,6 +7,7 @@ import Testing
 /// Cluster a exports `shop/api` with two endpoints, and b with three. The clients are in a.
 @Suite struct HealthTests {
   private var world: World
+  private var check = ""
   private let service = ServiceName(namespace: "shop", name: "api")
 
   init() throws {
@@ -37,8 +38,9 @@ import Testing
     world.advance(.seconds(seconds))
     world.report.probes = [:]
     for (endpoint, outcome) in zip(own?.endpoints.filter(\.ready) ?? [], outcomes) {
-      world.report.probes[service, default: [:]][endpoint.address, default: EndpointProbes()]
-        .ports[80] = outcome
+      var found = EndpointProbes()
+      (found.ports[80], found.check) = (outcome, check)
+      world.report.probes[service, default: [:]][endpoint.address] = found
     }
     world.publish()
     let slice = try #require(world.controller.view.slices["blue"])
@@ -47,7 +49,7 @@ import Testing
       imported, in: slice, reachability: try #require(world.controller.reachability["blue"]))
     return imported.exports.flatMap { export in
       selection.endpoints(of: export.cluster, among: export.endpoints).map { _ in export.cluster }
-    }.joined()
+    }.sorted().joined()
   }
 
   @Test mutating func trafficLeavesAtOnceAndReturnsAfterAHold() throws {
@@ -69,6 +71,16 @@ import Testing
   @Test mutating func aProbeThatHasNeverSucceededSwitchesNothing() throws {
     for _ in 0..<3 { #expect(try probe(.unanswered, .unanswered, after: 100) == "aa") }
     #expect(own?.silentPorts == [80])
+  }
+
+  @Test mutating func aNewCheckHasToPassOnceBeforeItDemotes() throws {
+    try probe(.answered, .answered)
+    check = "mistyped"
+    #expect(try probe(.unanswered, .unanswered) == "aa")
+    check = "right"
+    try probe(.answered, .answered)
+    world.restart()
+    #expect(try probe(.unanswered, .unanswered) + probe(.unanswered, .unanswered) == "bbbbbb")
   }
 
   @Test mutating func aSilentExportGetsNoSpillover() throws {

@@ -18,11 +18,6 @@ pytestmark = [pytest.mark.slow, pytest.mark.clusters()]
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "observability.md"
 
 
-@pytest.fixture(scope="module", autouse=True)
-def download():
-    prometheus.program()
-
-
 def service(name, port=80, app="server", **spec):
     return manifest("v1", "Service", {"name": name}, spec={
         "selector": {"app": app}, "ports": [{"name": "http", "port": port, "targetPort": twin_pod.PORT}], **spec})

@@ -78,7 +78,7 @@ INTENDED: list[Difference] = [
     Difference("kubernetes/*/b: ServiceImport */[aw]??", "<digest>}", f"<digest>, {UNTRANSLATED}: b}}", COPIES),
     Difference("kubernetes/*/b: ServiceImport shop/cache", "<digest>}", f"<digest>,\n    {UNTRANSLATED}: b}}", COPIES),
     Difference("standalone/*", r"rotation: \{", r"\g<0>grace: 168h, ", "a new field of slices"),
-    Difference("standalone/*", r"(?m)^( +)traffic:\n", r"\g<0>\1  followReplicas: false\n", "a new field of slices"),
+    Difference("standalone/*", r"(?m)^( +)traffic:\n", r"\g<0>\1  followReplicas: false\n\1  frontDoor: false\n", "new fields of slices"),
     Difference("kubernetes/*/*: Deployment */starling-gateway-*", "  template:\n    metadata:\n",
                r"\g<0>      annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: 'run,tun'}\n",
                EVICTION),

@@ -80,6 +80,17 @@ import Testing
     #expect(try probes.answering == ["blue": blocks([48])])
   }
 
+  @Test func aNodeThatDoesNotKnowANewGatewayYetIsNotLost() throws {
+    var probes = NodeProbes()
+    let part = try slice(nodes: 6)
+    probes.expect([part])
+    for _ in 0..<100 {
+      probes.ask { _ in true }
+      for node in part.nodes.dropFirst() { probes.answered(node.address) }
+    }
+    #expect(probes.lost().isEmpty)
+  }
+
   @Test(arguments: [(0, 0), (1, 1), (4, 4), (5, 0)])
   func aGatewayNamesLostNodesUnlessItMissesMost(silent: Int, named: Int) throws {
     var probes = NodeProbes()

@@ -77,6 +77,13 @@ import Testing
     #expect(try world.notes("web")["FrontDoorLimited"] != nil)
   }
 
+  @Test mutating func olderNodesKeepTheDoorClosed() throws {
+    try annotate()
+    world.planners["a"]?.hasCurrentNodes = false
+    world.settle()
+    #expect(door == "none")
+  }
+
   @Test mutating func aLocalTrafficPolicyIsReported() throws {
     try world.edit("web") { $0["spec"]?["externalTrafficPolicy"] = "Local" }
     try annotate()

@@ -18,7 +18,7 @@ struct MCSWorld {
   var now: WallTime { WallTime(milliseconds: milliseconds) }
   private var uids = 0
   /// What a peer keeps between passes, to be compared with planning everything again.
-  private(set) var planners: [String: ServicePlanner] = [:]
+  var planners: [String: ServicePlanner] = [:]
   private var views: [String: ClustersetView] = [:]
   private var changedObjects: [String: Set<ObjectID>] = [:]
   private var changedPaths: [String: [String]] = [:]

@@ -3,7 +3,7 @@ import Slices
 import Testing
 
 @Suite struct ProbeTests {
-  private var rounds = ProbeRounds<Int>(.init(period: 3, misses: 3, firstMisses: 3, budget: 8))
+  private var rounds = ProbeRounds<Int>(.init(period: 3, misses: 3, budget: 8))
 
   /// Runs a round, and returns the targets that were asked.
   @discardableResult

@@ -65,8 +65,9 @@ public enum NFTerm: Hashable, Sendable {
   case jump(String)
   /// `return`
   case back
-  /// `reject with tcp reset` after the `transport` of TCP, and otherwise `reject`. Not in the hook `postrouting`.
-  case refuse(withReset: Bool)
+  /// `reject`, as kube-proxy does. A TCP reset for a Pod on a bridge would skip the way back through the translation
+  /// (`nf_send_reset`). Not in the hook `postrouting`.
+  case refuse
   case accept
   case drop
 
@@ -149,9 +150,8 @@ public enum NFTerm: Hashable, Sendable {
     // `NFT_GOTO` and `NFT_JUMP`.
     case .goTo(let chain): message.verdict(-4, chain: chain)
     case .jump(let chain): message.verdict(-3, chain: chain)
-    case .refuse(let withReset):
-      // `NFT_REJECT_TCP_RST`, or `NFT_REJECT_ICMPX_UNREACH` with `NFT_REJECT_ICMPX_PORT_UNREACH`.
-      message.expression("reject", [1: withReset ? 1 : 2]) { $0.attribute(2, [withReset ? 0 : 1]) }
+    // `NFT_REJECT_ICMPX_UNREACH` with `NFT_REJECT_ICMPX_PORT_UNREACH`.
+    case .refuse: message.expression("reject", [1: 2]) { $0.attribute(2, [1]) }
     // `NFT_RETURN`, `NF_ACCEPT` and `NF_DROP`.
     case .back: message.verdict(-5)
     case .accept: message.verdict(1)

@@ -14,11 +14,11 @@ public struct HostProbes: Equatable, Sendable {
   /// Each takes the place of its port's probe.
   public private(set) var requests: [Request] = []
   private var endpoints: [ExportedEndpoint] = []
+  private var checks: [ServiceName: HTTPCheck] = [:]
 
   public init() {}
 
   init(_ rules: [NodeSlice], _ services: LocalServices, _ view: ClustersetView) {
-    var checks: [ServiceName: HTTPCheck] = [:]
     for service in services.services where service.check != nil {
       checks[service.service] = service.check
     }
@@ -52,8 +52,10 @@ public struct HostProbes: Equatable, Sendable {
   /// Returns `DataPathReport.probes`.
   public func report(_ results: ProbeResults) -> [ServiceName: [IPAddress: EndpointProbes]] {
     endpoints.reduce(into: [:]) { out, endpoint in
-      out[endpoint.service, default: [:]][endpoint.address, default: EndpointProbes()]
-        .add(results, of: endpoint)
+      var found = out[endpoint.service]?[endpoint.address] ?? EndpointProbes()
+      found.add(results, of: endpoint)
+      found.check = checks[endpoint.service]?.digest ?? ""
+      out[endpoint.service, default: [:]][endpoint.address] = found
     }
   }
 }

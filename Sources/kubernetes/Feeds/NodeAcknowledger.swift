@@ -97,7 +97,7 @@ actor NodeAcknowledger {
     guard applied != nil || !status.problem.isEmpty || !readsTables else { return nil }
     var now = NodeAcknowledgement(
       generation: applied ?? 0, unserved: status.unserved, readsTables: readsTables)
-    now.probes = probes
+    if readsTables { now.probes = probes }
     if !status.problem.isEmpty, let newest = pending.last, newest.digest != status.document {
       for slice in slices { now.unserved[slice] = status.problem }
     }

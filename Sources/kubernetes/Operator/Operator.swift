@@ -257,6 +257,10 @@ public struct Operator: Sendable {
       doubt: plan.doubt, outdated: inheritance.outdated, objects: objects,
       consent: configuration.consent)
     services.invalidate(plan.changedImports)
+    let home = objects[ObjectID(.namespaces, ObjectKey(name: services.configuration.home))]
+    services.hasCurrentNodes =
+      !nodes.hasOlderAgents && objects.isServed(.nodeTables)
+      && home?.annotations[ObjectNames.nodeCopies] == nil
     let imports = services.plan(
       objects, plan.viewOfClients, reachability: plan.reachability,
       refusals: plan.refusals.compactMapValues(\.first?.reason), now: now.wall)

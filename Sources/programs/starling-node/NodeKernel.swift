@@ -287,7 +287,7 @@ struct NodeKernel {
     guard role == .node else { return }
     do {
       try retryTable.load(plan.retries ? RetryRules.candidates[retryCandidate] : RetryRules.empty)
-    } catch {
+    } catch let error as SystemError where [ENOENT, EOPNOTSUPP].contains(error.code) {
       guard plan.retries, retryCandidate + 1 < RetryRules.candidates.count else { throw error }
       try retryTable.load(RetryRules.candidates[retryCandidate + 1])
       retryCandidate += 1

@@ -33,12 +33,14 @@ struct ExportHealth: Sendable {
   private var answered: Set<UInt16>
   private var silent: Set<UInt16>
   private var silenceEnd: Instant?
+  private var check: String
   /// The ready endpoints.
   private var endpoints: [IPAddress: Endpoint] = [:]
   /// Whether all of the last ready endpoints failed. A successor is then not used before it has answered.
   private var isShut = false
 
   init(published: ServiceExport?) {
+    check = published?.check ?? ""
     (answered, silent) = (Set(published?.answeredPorts ?? []), Set(published?.silentPorts ?? []))
     for endpoint in published?.endpoints ?? [] where endpoint.ready {
       var known = Endpoint(health: endpoint.health)
@@ -53,6 +55,12 @@ struct ExportHealth: Sendable {
   mutating func judge(
     _ export: inout ServiceExport, by probes: [IPAddress: EndpointProbes], now: Instant
   ) -> Instant? {
+    // A new check has never succeeded, whatever the probe before it found.
+    if let current = probes.values.first?.check, current != check {
+      self = ExportHealth(published: nil)
+      check = current
+    }
+    export.check = check
     judgePorts(of: &export, by: probes, now: now)
     var deadlines = [silenceEnd]
     let known = exchange(&endpoints, with: [:])
@@ -79,7 +87,7 @@ struct ExportHealth: Sendable {
       for (port, outcome) in probes[endpoint.address]?.ports ?? [:] {
         isMeasured = true
         silent.insert(port)
-        if outcome == .answered || outcome == .unhealthy { answered.insert(port) }
+        if outcome == .answered { answered.insert(port) }
       }
     }
     let ports = export.ports.filter { $0.transport == .tcp }.map(\.port)
@@ -101,7 +109,7 @@ struct ExportHealth: Sendable {
   ) -> Evidence {
     let ports = probes?.ports ?? [:]
     endpoint.answered.formUnion(ports.filter { $0.value == .answered }.keys)
-    if probes?.isNodeLost == true || ports.values.contains(.unhealthy) { return .bad }
+    if probes?.isNodeLost == true { return .bad }
     if ports.isEmpty { return answered.isEmpty ? .good : .unmeasured }
     // The members behind a headless name look each other up before they listen.
     let proven = export.type == .headless ? endpoint.answered : answered

@@ -24,6 +24,16 @@ SERVERS = [f"kubernetes-server={KUBERNETES}", f"kubernetes-node={KUBERNETES}", "
 DEBIAN = ["busybox-static", "containerd", "containernetworking-plugins", "docker-registry", "etcd-server", "runc"]
 NO_MICROMAMBA = "micromamba is not on the PATH; it downloads Kubernetes and Helm from conda-forge"
 
+# A running lab moves this thread into a network without a way out.
+_HOME_NETWORK = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+_HOME_PROXIES = [f"{name}={os.environ.get(name, '')}" for name in ("NO_PROXY", "no_proxy")]
+
+
+def _at_home() -> list[str]:
+    """The words that run a command in the network in which this process began."""
+    is_away = not os.path.samestat(os.fstat(_HOME_NETWORK), os.stat("/proc/thread-self/ns/net"))
+    return ["nsenter", f"--net=/proc/{os.getpid()}/fd/{_HOME_NETWORK}", "env", *_HOME_PROXIES] if is_away else []
+
 
 def cached(name: str, recipe: object, make: Callable[[pathlib.Path], None]) -> pathlib.Path:
     """The folder that `make` filled. It runs again if the recipe changes, and in one process at a time."""
@@ -48,7 +58,7 @@ def conda(name: str, packages: list[str]) -> pathlib.Path:
         if not shutil.which("micromamba"):
             raise LabError(NO_MICROMAMBA)
         print(f"downloading {', '.join(packages)}", file=sys.stderr)
-        run("micromamba", "create", "--yes", "--quiet", "--prefix", folder, "--override-channels",
+        run(*_at_home(), "micromamba", "create", "--yes", "--quiet", "--prefix", folder, "--override-channels",
             "--channel", "conda-forge", *packages, timeout=1800)
     return cached(name, packages, make) / "bin"
 

@@ -15,9 +15,8 @@ public struct NodeProbes: Sendable {
   /// The most lost nodes that a gateway reports in a slice.
   public static let reportLimit = 1_024
 
-  /// A node that has never answered may not know this gateway yet, and gets 5 s.
   private var rounds = ProbeRounds<Target>(
-    ProbeRounds.Pace(period: 1, misses: 4, firstMisses: 16, budget: 600))
+    ProbeRounds.Pace(period: 1, misses: 4, budget: 600))
   /// Keyed by the node's address in its slice.
   private var nodes: [IPAddress: (target: Target, node: Neighbour)] = [:]
   private var known: (version: Int, lost: [String: [IPAddress]])?
@@ -50,7 +49,8 @@ public struct NodeProbes: Sendable {
   public mutating func lost() -> [String: [IPAddress]] {
     if let known, known.version == rounds.version { return known.lost }
     var out: [String: [IPAddress]] = [:]
-    let expected = nodes.values.filter { !$0.node.behind.isEmpty || rounds.hasAnswered($0.target) }
+    // A node that has never answered may not know this gateway yet.
+    let expected = nodes.values.filter { rounds.hasAnswered($0.target) }
     for (slice, all) in Dictionary(grouping: expected, by: \.target.slice) {
       let silent = all.filter { rounds.outcome(of: $0.target) == .unanswered }
       let serving = silent.filter { !$0.node.behind.isEmpty }.map(\.node.underlay)

@@ -24,6 +24,8 @@ struct BorrowedEndpoints {
     var parts: EndpointParts
     /// The gateways' Pods that lead to each port of the import; `nil` if nodes route to slice addresses.
     var gateways: [String: [IPEndpoint]]?
+    /// See `ServicePlanner.hasCurrentNodes`.
+    var hasCurrentNodes = true
   }
 
   /// How an endpoint appears in the EndpointSlices.
@@ -148,6 +150,7 @@ struct BorrowedEndpoints {
       return "slice \(input.slice.name) lacks traffic.frontDoor"
     }
     if input.gateways != nil { return "this cluster has no node agents" }
+    if !input.hasCurrentNodes { return "a node agent or the CRDs are of an earlier release" }
     if isProxyReplaced { return "Cilium replaces kube-proxy" }
     if input.own.hasDirectBalancer { return "the cloud sends straight to Pods" }
     return namespaceLabels[ObjectNames.slice] == input.slice.name
@@ -186,7 +189,7 @@ struct BorrowedEndpoints {
       }
     }
     guard hasDoor || !listed.isEmpty else { return }
-    let targets = (listed + others).prefix(NodeDoor.targetLimit)
+    let targets = (listed + (hasDoor ? others : [])).prefix(NodeDoor.targetLimit)
     door = NodeDoor(service: name, isOpen: hasDoor, targets: Set(targets))
     guard hasDoor, listed.count > NodeDoor.targetLimit else { return }
     let note =

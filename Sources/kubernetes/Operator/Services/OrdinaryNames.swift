@@ -22,6 +22,8 @@ struct OrdinaryNames: Sendable {
     var usesKubeDNS: Bool
     /// True in the first plan of this process.
     var isFirst: Bool
+    /// See `ServicePlanner.hasCurrentNodes`.
+    var hasCurrentNodes = true
 
     var name: ServiceName { parts.service }
     var now: UInt64 { planning.now.milliseconds }
@@ -297,7 +299,8 @@ struct OrdinaryNames: Sendable {
       BorrowedEndpoints.Input(
         own: own, imported: imported, slice: slice, reachability: reachability,
         owner: ObjectID(planning.imports, own.key), parts: input.parts,
-        gateways: gateways?.targets(of: input.gatewayImports)))
+        gateways: gateways?.targets(of: input.gatewayImports),
+        hasCurrentNodes: input.hasCurrentNodes))
     (plan.desired, plan.diversions, plan.door) = (
       borrowed.desired, borrowed.diversions, borrowed.door
     )

@@ -71,6 +71,11 @@ public struct ServicePlanner: Sendable {
   private(set) var doors: [ServiceName: NodeDoor] = [:]
   /// The time after the last `plan` at which a plan changes by itself.
   public private(set) var recheckAfter: Duration?
+  /// False while some node may not read NodeTables, which have the front doors.
+  var hasCurrentNodes = true {
+    didSet { if hasCurrentNodes != oldValue { dirty.formUnion(entries.keys) } }
+  }
+
   private var gateways = GatewayEndpoints()
   private var names = OrdinaryNames()
   private(set) var index: ServiceIndex
@@ -387,7 +392,7 @@ public struct ServicePlanner: Sendable {
         parts: EndpointParts(service: service, objects: objects, index: index),
         slice: namespaces[service.namespace].flatMap { view.slices[$0] }, planning: input,
         gatewayImports: gatewayImports[service] ?? [], usesKubeDNS: configuration.usesKubeDNS,
-        isFirst: !hasPlanned),
+        isFirst: !hasPlanned, hasCurrentNodes: hasCurrentNodes),
       quotas: &quotas)
     diversions[service] = plan.diversions.isEmpty ? nil : plan.diversions
     doors[service] = plan.door

@@ -47,7 +47,8 @@ struct FallbackOrder {
 
   private func tiers(_ choice: ServiceImport, _ port: ServicePort) -> [[IPEndpoint]] {
     var (state, out) = (reachability, [[IPEndpoint]]())
-    state.faltering = []
+    // A node's second translation reaches own Pods on the way of the probes.
+    (state.faltering, state.heedsOwnProbes) = ([], true)
     while out.count < Self.tierLimit {
       let selected = selection(choice, state)
       guard !selected.shares.isEmpty, !selected.keptLast else { break }

@@ -27,14 +27,17 @@ struct TablePlanner: Sendable {
     /// The number of endpoints in the fallbacks of each service, and of all.
     var fallbackSizes: [ServiceName: Int] = [:]
     var fallbackSize = 0
-    /// The services that have a door in it.
-    var doors: Set<ServiceName> = []
+    /// The services that have a door in it, each with its targets if it is closed; and the sum of those.
+    var doors: [ServiceName: Int] = [:]
+    var closedSize = 0
   }
 
   /// The most endpoints in one list of a diversion.
   private static let listLimit = 4_096
   /// The most endpoints in the fallbacks of a slice. Every node keeps them in memory.
   private static let fallbackLimit = 65_536
+  /// The most targets of a slice's closed doors. No owner has asked for those, and each is a rule on every node.
+  private static let closedLimit = 2_048
 
   private let cluster: String
   private var written = NodeTables()
@@ -156,14 +159,11 @@ struct TablePlanner: Sendable {
     var services = pass.services.planned
     if isWhole || isToggled {
       services.formUnion((slice?.services.map(\.service) ?? []) + table.fallbackSizes.keys)
-      services.formUnion(table.doors)
+      services.formUnion(table.doors.keys)
     }
     for service in services.sorted() {
-      let door =
-        !keeps && pass.layout.namespaces[service.namespace] == name
-        ? pass.services.doors[service] : nil
-      if door == nil { table.doors.remove(service) } else { table.doors.insert(service) }
-      table.shards.set(door.map { [.door($0)] } ?? [], for: .door(service))
+      let isServed = !keeps && pass.layout.namespaces[service.namespace] == name
+      Self.set(isServed ? pass.services.doors[service] : nil, of: service, in: &table)
       var own: [NodeFallback] = []
       if !keeps, pass.layout.namespaces[service.namespace] == name, let slice,
         var imported = slice.service(service), let reachability = pass.plan.reachability[name]
@@ -182,6 +182,17 @@ struct TablePlanner: Sendable {
       }
       table.shards.set(own.map(TableEntry.fallback), for: .fallbacks(service))
     }
+  }
+
+  private static func set(_ door: NodeDoor?, of service: ServiceName, in table: inout Table) {
+    table.closedSize -= table.doors.removeValue(forKey: service) ?? 0
+    let size = door?.isOpen == false ? door?.targets.count ?? 0 : 0
+    guard let door, table.closedSize + size <= closedLimit else {
+      return table.shards.set([], for: .door(service))
+    }
+    table.doors[service] = size
+    table.closedSize += size
+    table.shards.set([.door(door)], for: .door(service))
   }
 
   /// Takes the routes to a node from its planned NodeNetwork; `nil` if the node is gone.

@@ -33,8 +33,7 @@ final class HostProber: Sendable {
 
   init(logger: Logger) {
     var pace = ProbeRounds<HostProbes.Request>.Pace(
-      period: PortProbe.pace.period, misses: PortProbe.pace.misses,
-      firstMisses: PortProbe.pace.firstMisses, budget: 32)
+      period: PortProbe.pace.period, misses: PortProbe.pace.misses, budget: 32)
     pace.awaitsResults = true
     state = Mutex(State(requests: ProbeRounds(pace)))
     self.logger = logger
@@ -146,6 +145,6 @@ final class HostProber: Sendable {
       await group.next()
       group.cancelAll()
     }
-    return (200..<400).contains(response.status.code) ? .answered : .unhealthy
+    return (200..<400).contains(response.status.code) ? .answered : .unanswered
   }
 }

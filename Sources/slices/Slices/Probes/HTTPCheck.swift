@@ -26,6 +26,9 @@ public struct HTTPCheck: Hashable, Sendable {
     self.port = port
   }
 
+  /// Other clusters see this in place of the path.
+  public var digest: String { String(StableHash.of("\(port)\(path)"), radix: 36) }
+
   var entry: Value { ["http": .string(path), "port": .integer(Int64(port))] }
 
   /// The characters of a path and a query in RFC 3986 sections 3.3 and 3.4.

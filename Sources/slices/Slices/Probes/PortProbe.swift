@@ -20,7 +20,7 @@ public struct PortProbe: Hashable, Sendable {
   /// The time between two rounds of probes.
   public static let intervalMilliseconds = 300
   /// Each port about once a second, and 430 probes a second in all.
-  public static let pace = ProbeRounds<Way>.Pace(period: 3, misses: 3, firstMisses: 3, budget: 128)
+  public static let pace = ProbeRounds<Way>.Pace(period: 3, misses: 3, budget: 128)
 
   public init(name: IPEndpoint, from source: IPAddress, to destination: IPEndpoint) {
     self.name = name

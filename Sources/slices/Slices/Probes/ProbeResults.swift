@@ -1,13 +1,11 @@
 public import Base
 
 /// The latest result of the probes of one target.
-public enum ProbeOutcome: String, Hashable, Sendable {
+public enum ProbeOutcome: String, CaseIterable, Hashable, Sendable {
   /// It has had no time to answer yet.
   case waiting
   case answered
   case unanswered
-  /// An HTTP check got an answer with an error.
-  case unhealthy
 }
 
 /// The results of one node or host, keyed by an endpoint's slice address and the port of its service.
@@ -17,15 +15,12 @@ public struct ProbeResults: Hashable, Sendable {
   /// The most ports that one node or host probes.
   public static let limit = 2_048
 
-  /// Nodes have no HTTP checks.
-  private static let listed: [ProbeOutcome] = [.answered, .unanswered, .waiting]
-
   public init(_ outcomes: [IPEndpoint: ProbeOutcome] = [:]) { self.outcomes = outcomes }
 
   /// Reads `json`, without what is not valid.
   public init(json: JSON) {
     outcomes = [:]
-    for outcome in Self.listed {
+    for outcome in ProbeOutcome.allCases {
       for item in (json[outcome.rawValue]?.array ?? []).prefix(Self.limit) {
         if let name = item.string.flatMap({ IPEndpoint($0) }) { outcomes[name] = outcome }
       }
@@ -35,7 +30,7 @@ public struct ProbeResults: Hashable, Sendable {
   /// One list for each outcome, also an empty one: a merge patch leaves what it does not name.
   public var json: JSON {
     var out: [String: JSON?] = [:]
-    for outcome in Self.listed {
+    for outcome in ProbeOutcome.allCases {
       let names = outcomes.filter { $0.value == outcome }.keys.sorted()
       out[outcome.rawValue] = .array(names.map { .string("\($0)") })
     }
@@ -49,6 +44,8 @@ public struct EndpointProbes: Hashable, Sendable {
   public var ports: [UInt16: ProbeOutcome] = [:]
   /// Whether the endpoint's node does not answer a gateway.
   public var isNodeLost = false
+  /// A digest of its HTTP check; empty without one.
+  public var check = ""
 
   public init() {}
 

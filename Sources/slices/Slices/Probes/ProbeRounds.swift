@@ -6,18 +6,16 @@ public struct ProbeRounds<Target: Hashable & Sendable>: Sendable {
   public struct Pace: Sendable {
     /// The rounds from one question to the next, while the outcome stays.
     public var period: Int
-    /// The misses in a row that decide, and those for a target that has never answered.
+    /// The misses in a row that decide.
     public var misses: Int
-    public var firstMisses: Int
     /// The most questions of a round.
     public var budget: Int
     /// True if each question gets a `record`, so that none counts as missed in the next round.
     public var awaitsResults = false
 
-    public init(period: Int, misses: Int, firstMisses: Int, budget: Int) {
+    public init(period: Int, misses: Int, budget: Int) {
       self.period = period
       self.misses = misses
-      self.firstMisses = firstMisses
       self.budget = budget
     }
   }
@@ -69,7 +67,7 @@ public struct ProbeRounds<Target: Hashable & Sendable>: Sendable {
     for index in states.indices {
       if states[index].isOpen, !pace.awaitsResults { record(.unanswered, at: index) }
       guard left > pace.budget / 2, !states[index].isOpen,
-        (1..<limit(at: index)).contains(states[index].misses)
+        (1..<pace.misses).contains(states[index].misses)
       else { continue }
       ask(index, send)
       left -= 1
@@ -96,10 +94,6 @@ public struct ProbeRounds<Target: Hashable & Sendable>: Sendable {
     if let index = places[target] { record(outcome, at: index) }
   }
 
-  private func limit(at index: Int) -> Int {
-    states[index].hasAnswered ? pace.misses : pace.firstMisses
-  }
-
   private mutating func ask(_ index: Int, _ send: (Target) -> Bool) {
     states[index].askedIn = round
     states[index].isOpen = send(states[index].target)
@@ -115,8 +109,8 @@ public struct ProbeRounds<Target: Hashable & Sendable>: Sendable {
     if outcome == .answered {
       (states[index].misses, states[index].hasAnswered) = (0, true)
     } else {
-      states[index].misses = min(states[index].misses + 1, limit(at: index))
-      guard states[index].misses == limit(at: index) else { return }
+      states[index].misses = min(states[index].misses + 1, pace.misses)
+      guard states[index].misses == pace.misses else { return }
     }
     set(outcome, at: index)
   }

@@ -38,6 +38,8 @@ public struct ServiceExport: Hashable, Sendable {
   public var answeredPorts: [UInt16] = []
   /// Those that are probed, and at which none has. The probe may be wrong, so they only stop spillover.
   public var silentPorts: [UInt16] = []
+  /// The `HTTPCheck.digest` that those lists go with.
+  public var check = ""
 
   public static let portLimit = 128
   /// How many different combinations of target ports the endpoints of one export can have.
@@ -230,6 +232,7 @@ extension ServiceExport: SliceSection {
     annotations = reader.textMap("annotations", limit: SlicePlacement.entryLimit)
     vips = reader.texts("vips", limit: 2, allowed: "an address") { IPAddress($0) }
     replicas = reader.integer("replicas", in: 0...Int.max)
+    check = String((reader.string("check") ?? "").prefix(16))
     outside = reader.string("outside").flatMap { OutsideReach(rawValue: $0) }
     for (name, list) in Self.portLists {
       let numbers = reader.integers(name, limit: Self.portLimit, in: 1...65_535) ?? []
@@ -266,6 +269,7 @@ extension ServiceExport: SliceSection {
     writer.put("annotations", annotations)
     writer.put("vips", vips.map(\.description))
     if let replicas { writer.put("replicas", .integer(Int64(replicas))) }
+    if !check.isEmpty { writer.put("check", .string(check)) }
     if let outside { writer.put("outside", .string(outside.rawValue)) }
     for (name, list) in Self.portLists where !self[keyPath: list].isEmpty {
       writer.put(name, .list(self[keyPath: list].map { .integer(Int64($0)) }))
