@@ -7,7 +7,7 @@ import Testing
 /// Cluster a exports `shop/api` with two endpoints, and b with three. The clients are in a.
 @Suite struct HealthTests {
   private var world: World
-  private var check = ""
+  private var check: EndpointProbes.Check?
   private let service = ServiceName(namespace: "shop", name: "api")
 
   init() throws {
@@ -75,12 +75,15 @@ import Testing
 
   @Test mutating func aNewCheckHasToPassOnceBeforeItDemotes() throws {
     try probe(.answered, .answered)
-    check = "mistyped"
-    #expect(try probe(.unanswered, .unanswered) == "aa")
-    check = "right"
+    check = .init(digest: "mistyped", port: 80, outcome: .unanswered)
+    #expect(try probe(.answered, .answered) == "aa")
+    #expect(try probe(.unanswered, .answered).count { $0 == "a" } == 1)
+    check = .init(digest: "right", port: 80, outcome: .answered)
     try probe(.answered, .answered)
     world.restart()
-    #expect(try probe(.unanswered, .unanswered) + probe(.unanswered, .unanswered) == "bbbbbb")
+    check?.outcome = .unanswered
+    try probe(.answered, .answered)
+    #expect(try probe(.answered, .answered) == "bbb")
   }
 
   @Test mutating func aSilentExportGetsNoSpillover() throws {

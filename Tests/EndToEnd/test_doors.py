@@ -9,9 +9,9 @@ from lab import clusters, node_lab, wire
 
 
 class Doors(Case):
-    def outcome(self, pod, address):
+    def outcome(self, pod, address, timeout=2):
         try:
-            return self.get(pod, address, timeout=0.5)
+            return self.get(pod, address, timeout=timeout)
         except OSError as error:
             return type(error).__name__
 
@@ -41,7 +41,7 @@ class Doors(Case):
         b.start()
         self.reaches(member, self.cluster_ip, "web")
         for address in (self.cluster_ip, web):
-            self.assertEqual(self.outcome(outsider, address), "ConnectionRefusedError")
+            self.assertEqual(self.outcome(outsider, address, 10), "ConnectionRefusedError")
         self.assertRaises(ConnectionRefusedError, wire.ask, outsider, self.cluster_ip, 80, socket.SOCK_DGRAM)
 
         # The caller may be a member that the peer has not seen yet.

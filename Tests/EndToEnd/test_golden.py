@@ -42,6 +42,11 @@ ISOLATED = "isolation admits the ordinary name of an import, for CNIs that match
 CLUSTER_IP, DERIVED_IPS = "    - ipBlock: {cidr: <ClusterIP of %s>/32}\n", r"(?:.*<ClusterIP of starling-.*\n)+"
 UNTRANSLATED = "starling.dev/untranslated-clusters"
 HOSTNAME = r"\1      hostname: \3-%d\n\2      source: true\n\4"
+NEVER_ANSWERED = """\
+- {detail: 'port 80 has never answered a probe from the slice, so it gets no spillover', fix: 'Check that the server runs,
+    and that NetworkPolicies and firewalls admit the slice''s range. If only the probe is shut out, add the service to the
+    slice''s `traffic.skipProbes`.', outcome: warning, title: the endpoints of \\1 answer probes}
+"""
 
 INTENDED: list[Difference] = [
     Difference("kubernetes/*/*: ServiceImport shop/cache", "starling.dev/applied:",
@@ -96,6 +101,10 @@ INTENDED: list[Difference] = [
           (r"(chain outbound/blue/ip/0 {\n)([^}]*)(}\nchain outbound/blue/ip/1 {\n)([^}]*)", r"\1\4\3\2"),
           ("jump outbound/blue/ip/0", "FIRST"), ("(jump outbound/blue/ip/)1", r"\g<1>0"),
           ("FIRST", "jump outbound/blue/ip/1")]),
+    Difference("standalone/*/nft table inet starling-access", r"(ip daddr != (\S+)) (ip daddr != \{?)",
+               r"\1 ct original ip daddr != \2 \3", "a host's calls to its own exports need no rule"),
+    Difference("standalone/*/GET /v1/explain?name=*", r"outcome: ok, title: (\w) has ready endpoints}\n",
+               r"\g<0>" + NEVER_ANSWERED, "ports are probed, and no server listens at these"),
 ]
 
 # The file of each stage, and the scenario's method that leads to it.

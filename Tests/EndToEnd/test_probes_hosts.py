@@ -86,5 +86,6 @@ class Probes(FleetCase):
             client.wait_for("b", "c")
             status[0] = 503
             client.wait_for("c")
+            self.assertEqual(self.findings("b"), {"CheckFailing"})
             status[0] = 200
             client.wait_for("b", "c")

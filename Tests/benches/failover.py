@@ -66,7 +66,8 @@ class Results:
             self.add_seconds(f"{name}_last_failure", event.last_failure(), goal)
         elif event.failed():
             self.misses.append(name)
-        self.add_beside_twin(name, event, ["kept"])
+        self.add_beside_twin(name, event, ["new", "kept"])
+        print({key: value for key, value in self.figures.items() if key.startswith(name)}, flush=True)
 
     def add_beside_twin(self, name: str, event: Event, modes: Sequence[str]) -> None:
         """`kept` is a client that uses one connection until that fails."""

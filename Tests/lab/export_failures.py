@@ -133,8 +133,8 @@ def unreachable_api_server(cluster: Cluster) -> Iterator[None]:
 def exporter_lost_without_api_server(
         twins: Twins, own: Cluster, lost: Cluster, left: str = "here",
         outage: Callable[[Cluster], contextlib.AbstractContextManager[None]] = stopped_api_server) -> Event:
-    """The calls go to the second cluster, which is cut off. They have to reach the place `left`, also while the API server
-    returns and kube-proxy has not caught up."""
+    """The calls go to the second cluster, which is cut off. They have to reach the place `left`, and go on while the API
+    server returns."""
     twins.bypass_kubectl(own.control_plane)
     with traffic_policy(twins, order=["remote", "local"]), contextlib.ExitStack() as cut, _calling(twins) as calls:
         _wait_for_some(calls, "there")
@@ -143,5 +143,7 @@ def exporter_lost_without_api_server(
             lost.cut()
             cut.callback(lost.heal)
             _wait_for(calls, left)
-        _wait_for(calls, left, 3 * ANSWERS)
+        # A peer may now borrow from further places. kube-proxy can lag for over a minute after a restart of the server.
+        for _ in range(3 if outage is stopped_api_server else 1):
+            _wait_for(calls, "", 3 * ANSWERS)
     return since(began, calls)

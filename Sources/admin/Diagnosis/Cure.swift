@@ -59,6 +59,7 @@ struct Cure {
       "Check the readiness of its Pods, or `ready` in the services file. A new endpoint also waits until its node or host serves it."
     case .endpointUnreachable:
       "Start the application, or correct its address and `targetPort` in the services file."
+    case .checkFailing: "Mend the application, or correct `check.http` in the services file."
     case .probeFailing, .probeNeverAnswered:
       "Check that the server runs, and that NetworkPolicies and firewalls admit the slice's range. "
         + "If only the probe is shut out, add the service to the slice's `traffic.skipProbes`."

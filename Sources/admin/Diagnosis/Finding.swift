@@ -109,7 +109,8 @@ extension [Finding] {
     let hidden = Set(
       compactMap { FindingCode(rawValue: $0.code).flatMap { consequences[$0]?.rawValue } })
     // A connection's error, or what stops all packets, says more than a probe.
-    let closed = Set(filter { $0.code == FindingCode.endpointUnreachable.rawValue }.map(\.object))
+    let errors = [FindingCode.endpointUnreachable, .checkFailing].map(\.rawValue)
+    let closed = Set(filter { errors.contains($0.code) }.map(\.object))
     let isStopped = contains { FindingCode(rawValue: $0.code)?.stopsForwarding == true }
     let probes = [FindingCode.probeFailing, .probeNeverAnswered].map(\.rawValue)
     return filter {

@@ -47,6 +47,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case endpointOverlap = "EndpointOverlap"
   case noReadyEndpoints = "NoReadyEndpoints"
   case endpointUnreachable = "EndpointUnreachable"
+  case checkFailing = "CheckFailing"
   case probeFailing = "ProbeFailing"
   case probeNeverAnswered = "ProbeNeverAnswered"
   case exportUnreachable = "ExportUnreachable"
@@ -105,7 +106,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .gatewaysOnOneNode, .standbyDNSDown, .stateNotSaved, .spreadShort, .spreadLimited,
       .olderSigner, .signerExpired, .quotaNearlyFull, .labelNotInGit, .reverseZoneMissing,
       .sliceMissing, .sliceStalled, .annotationIgnored, .nameAmbiguous, .limitReached,
-      .probeFailing, .probeNeverAnswered, .probesUnavailable:
+      .checkFailing, .probeFailing, .probeNeverAnswered, .probesUnavailable:
       .warning
     default: .error
     }
@@ -144,7 +145,8 @@ public enum FindingCode: String, CaseIterable, Sendable {
     [
       .namespaceNotInSlice, .exportRefused, .exportConflict, .noReadyEndpoints,
       .endpointOverlap, .endpointUnreachable, .servicesFileInvalid, .objectRefused, .sliceStalled,
-      .annotationIgnored, .nameAmbiguous, .limitReached, .probeFailing, .probeNeverAnswered,
+      .annotationIgnored, .nameAmbiguous, .limitReached, .checkFailing, .probeFailing,
+      .probeNeverAnswered,
     ].contains(self)
   }
 }

@@ -19,6 +19,8 @@ public struct HostDiagnosis: Sendable {
   public var fileProblems: [String] = []
   /// The reason why the peer cannot probe ports.
   public var probeProblem: String?
+  /// What an HTTP check has got in place of a good answer.
+  public var failedChecks: [ServiceName: String] = [:]
   public var packetRules = PacketRules.loaded
   /// The chains that drop all forwarded packets of `guests`.
   public var droppingChains: [FirewallChain] = []
@@ -87,7 +89,11 @@ public struct HostDiagnosis: Sendable {
         .endpointUnreachable, "service/\(service.service)", detail, slice: service.export?.slice)
     }
     let probes = probeProblem.map { [Finding(.probesUnavailable, "process/starlingd", $0)] } ?? []
-    return firewall + routeConflicts + devices + resolver + endpoints + probes + file
+    let closed = Set(closedEndpoints.map(\.0.service))
+    let checks = failedChecks.filter { !closed.contains($0.key) }.sorted { $0.key < $1.key }.map {
+      Finding(.checkFailing, "service/\($0.key)", $0.value)
+    }
+    return firewall + routeConflicts + devices + resolver + endpoints + checks + probes + file
   }
 
   private var firewall: [Finding] {

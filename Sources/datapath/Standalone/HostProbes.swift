@@ -6,12 +6,12 @@ public import Slices
 public struct HostProbes: Equatable, Sendable {
   /// The HTTP check of one endpoint.
   public struct Request: Hashable, Sendable {
+    public var service: ServiceName
     public var endpoint: IPEndpoint
     public var path: String
   }
 
   public private(set) var ports: [PortProbe] = []
-  /// Each takes the place of its port's probe.
   public private(set) var requests: [Request] = []
   private var endpoints: [ExportedEndpoint] = []
   private var checks: [ServiceName: HTTPCheck] = [:]
@@ -42,19 +42,26 @@ public struct HostProbes: Equatable, Sendable {
     if !names.isEmpty { endpoints.append(endpoint) }
     for name in names {
       if let check, check.port == name.port, requests.count < HTTPCheck.limit {
-        requests.append(Request(endpoint: name, path: check.path))
-      } else {
-        ports.append(PortProbe(name: name, from: source, to: name))
+        requests.append(Request(service: endpoint.service, endpoint: name, path: check.path))
       }
+      ports.append(PortProbe(name: name, from: source, to: name))
     }
   }
 
   /// Returns `DataPathReport.probes`.
-  public func report(_ results: ProbeResults) -> [ServiceName: [IPAddress: EndpointProbes]] {
+  ///
+  /// - Parameter checked: the outcomes of `requests`.
+  public func report(_ results: ProbeResults, checked: ProbeResults = ProbeResults())
+    -> [ServiceName: [IPAddress: EndpointProbes]]
+  {
     endpoints.reduce(into: [:]) { out, endpoint in
       var found = out[endpoint.service]?[endpoint.address] ?? EndpointProbes()
       found.add(results, of: endpoint)
-      found.check = checks[endpoint.service]?.digest ?? ""
+      if let check = checks[endpoint.service],
+        let outcome = checked.outcomes[IPEndpoint(endpoint.address, port: check.port)]
+      {
+        found.check = EndpointProbes.Check(digest: check.digest, port: check.port, outcome: outcome)
+      }
       out[endpoint.service, default: [:]][endpoint.address] = found
     }
   }

@@ -55,11 +55,7 @@ struct ExportHealth: Sendable {
   mutating func judge(
     _ export: inout ServiceExport, by probes: [IPAddress: EndpointProbes], now: Instant
   ) -> Instant? {
-    // A new check has never succeeded, whatever the probe before it found.
-    if let current = probes.values.first?.check, current != check {
-      self = ExportHealth(published: nil)
-      check = current
-    }
+    let probes = withCheck(probes)
     export.check = check
     judgePorts(of: &export, by: probes, now: now)
     var deadlines = [silenceEnd]
@@ -77,6 +73,24 @@ struct ExportHealth: Sendable {
     }
     if !endpoints.isEmpty { isShut = endpoints.values.allSatisfy { $0.health == .failing } }
     return deadlines.compactMap { $0 }.filter { $0 > now }.min()
+  }
+
+  /// An HTTP check takes the place of its port's probe once it has passed. Before that its path may be mistyped.
+  private mutating func withCheck(_ probes: [IPAddress: EndpointProbes]) -> [IPAddress:
+    EndpointProbes]
+  {
+    let current = probes.values.compactMap(\.check)
+    if let passed = current.first(where: { $0.outcome == .answered }) {
+      check = passed.digest
+    } else if !probes.isEmpty, current.first?.digest != check {
+      check = ""
+    }
+    guard !check.isEmpty else { return probes }
+    return probes.mapValues { measured in
+      var out = measured
+      if let own = measured.check { out.ports[own.port] = own.outcome }
+      return out
+    }
   }
 
   private mutating func judgePorts(

@@ -17,6 +17,9 @@ final class HostProber: Sendable {
     var ports = PortProber()
     var requests: ProbeRounds<HostProbes.Request>
     var results = ProbeResults()
+    var checked = ProbeResults()
+    /// What went wrong with each request that failed last.
+    var errors: [HostProbes.Request: String] = [:]
     var report: [ServiceName: [IPAddress: EndpointProbes]] = [:]
     var problem: String?
     var client: HTTPClient?
@@ -41,6 +44,17 @@ final class HostProber: Sendable {
 
   /// The reason why ports cannot be probed.
   var problem: String? { state.withLock { $0.problem } }
+
+  /// The first failure of each service's HTTP check, for people.
+  var failedChecks: [ServiceName: String] {
+    state.withLock { state in
+      state.wanted.requests.reversed().reduce(into: [:]) { out, request in
+        guard state.requests.outcome(of: request) == .unanswered else { return }
+        out[request.service] =
+          "GET http://\(request.endpoint)\(request.path): \(state.errors[request] ?? "no answer")"
+      }
+    }
+  }
 
   func start(onChange: @escaping @Sendable () -> Void) {
     state.withLock { $0.onChange = onChange }
@@ -72,8 +86,9 @@ final class HostProber: Sendable {
         (state.ports, state.problem) = (PortProber(), "\(error)")
       }
       state.requests.expect(wanted.requests)
+      state.errors = state.errors.filter { state.requests.outcome(of: $0.key) != nil }
       ask(&state, isRound: false)
-      state.report = wanted.report(state.results)
+      updateReport(&state)
       if !state.isTicking { scheduleRound(&state) }
       return state.report
     }
@@ -85,14 +100,32 @@ final class HostProber: Sendable {
     guard state.isTicking else { return }
     queue.asyncAfter(deadline: .now() + .milliseconds(PortProbe.intervalMilliseconds)) { [self] in
       let onChange = self.state.withLock { state -> (@Sendable () -> Void)? in
-        let before = state.results
+        let before = (state.results, state.checked)
         ask(&state, isRound: true)
         scheduleRound(&state)
-        guard state.results != before else { return nil }
-        state.report = state.wanted.report(state.results)
+        guard (state.results, state.checked) != before else { return nil }
+        updateReport(&state)
         return state.onChange
       }
       onChange?()
+    }
+  }
+
+  private func updateReport(_ state: inout State) {
+    func failing(_ endpoints: [IPAddress: EndpointProbes]?) -> Int {
+      endpoints?.values.count {
+        $0.ports.values.contains(.unanswered) || $0.check?.outcome == .unanswered
+      } ?? 0
+    }
+    let report = state.wanted.report(state.results, checked: state.checked)
+    let old = exchange(&state.report, with: report)
+    for (service, endpoints) in report where failing(endpoints) != failing(old[service]) {
+      logger.notice(
+        "the number of endpoints that fail a probe has changed",
+        metadata: [
+          "service": "\(service)", "failing": "\(failing(endpoints))",
+          "endpoints": "\(endpoints.count)",
+        ])
     }
   }
 
@@ -112,13 +145,16 @@ final class HostProber: Sendable {
       let client = state.client ?? Self.makeClient()
       state.client = client
       Task {
-        let outcome = await Self.send(request, with: client)
-        self.state.withLock { $0.requests.record(outcome, of: request) }
+        let error = await Self.send(request, with: client)
+        self.state.withLock { state in
+          state.requests.record(error == nil ? .answered : .unanswered, of: request)
+          state.errors[request] = error
+        }
       }
     }
-    state.results = state.ports.results()
+    (state.results, state.checked) = (state.ports.results(), ProbeResults())
     for request in state.wanted.requests {
-      state.results.outcomes[request.endpoint] = state.requests.outcome(of: request)
+      state.checked.outcomes[request.endpoint] = state.requests.outcome(of: request)
     }
   }
 
@@ -129,14 +165,14 @@ final class HostProber: Sendable {
     return HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
   }
 
-  /// Each check has a connection of its own, as a new client has. The body is not read.
+  /// Each check has a connection of its own, as a new client has. Returns what went wrong.
   private static func send(_ check: HostProbes.Request, with client: HTTPClient) async
-    -> ProbeOutcome
+    -> String?
   {
     var request = HTTPClientRequest(url: "http://\(check.endpoint)\(check.path)")
     request.headers = ["Connection": "close", "User-Agent": "starling-probe"]
     guard let response = try? await client.execute(request, timeout: timeout) else {
-      return .unanswered
+      return "no HTTP answer within a second"
     }
     // A short body is awaited, so that the server logs no broken connection.
     await withTaskGroup(of: Void.self) { group in
@@ -145,6 +181,6 @@ final class HostProber: Sendable {
       await group.next()
       group.cancelAll()
     }
-    return (200..<400).contains(response.status.code) ? .answered : .unanswered
+    return (200..<400).contains(response.status.code) ? nil : "status \(response.status.code)"
   }
 }

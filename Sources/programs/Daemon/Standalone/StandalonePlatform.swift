@@ -145,6 +145,7 @@ final class StandalonePlatform: Platform {
       nameServers: nameServers, showsNamesToAll: configuration.standalone.dnsClients == "all")
     var diagnosis = await host.examine(isThorough: isThorough)
     diagnosis.fileProblems = state.withLock { $0.fileProblems }.map(\.description)
+    diagnosis.failedChecks = executor.prober.failedChecks
     diagnosis.probeProblem = executor.prober.problem
     return diagnosis.findings
   }

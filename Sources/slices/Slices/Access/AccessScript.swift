@@ -64,7 +64,9 @@ public struct AccessScript: Hashable, Sendable {
     let gateways = filter.gateways.filter { $0.family == part.family }.map(\.description)
     let exception =
       gateways.isEmpty ? "" : " \(part.ip) daddr != { \(gateways.joined(separator: ", ")) }"
-    chains["output", default: []].append("\(leaving)\(exception) goto \(outbound)")
+    // A call to an own export, such as a probe, still has the slice's device here, although its destination is translated.
+    let remote = "\(leaving) ct original \(part.ip) daddr != \(block)"
+    chains["output", default: []].append("\(remote)\(exception) goto \(outbound)")
     chains["input", default: []].append("\(arriving) ct status dnat goto \(inbound)")
   }
 

@@ -49,6 +49,7 @@ struct RuleNames {
     for (index, policy) in manifest.traffic.policies.enumerated() {
       out += policy.services.map { Use(rule: "traffic.policies[\(index)]", pattern: $0) }
     }
+    out += manifest.traffic.skipsProbes.map { Use(rule: "traffic.skipProbes", pattern: $0) }
     for (index, rule) in manifest.exportRules.rules.enumerated() {
       out += rule.services.map {
         Use(rule: "exports.rules[\(index)]", pattern: $0, needsExport: !rule.clusters.isEmpty)

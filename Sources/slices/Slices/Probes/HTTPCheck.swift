@@ -18,7 +18,9 @@ public struct HTTPCheck: Hashable, Sendable {
     let port = reader.integer("port", in: 1...65_535).map { UInt16($0) } ?? numbers.first
     reader.refuseUnknownFields()
     guard let port, numbers.contains(port) else {
-      reader.report("port", "is no TCP port of the service", allowed: "one of `ports[].port`")
+      reader.report(
+        "port", "is no TCP port of the service",
+        allowed: numbers.isEmpty ? "none" : numbers.map(String.init).joined(separator: ", "))
       return nil
     }
     guard let path else { return nil }

@@ -44,8 +44,20 @@ public struct EndpointProbes: Hashable, Sendable {
   public var ports: [UInt16: ProbeOutcome] = [:]
   /// Whether the endpoint's node does not answer a gateway.
   public var isNodeLost = false
-  /// A digest of its HTTP check; empty without one.
-  public var check = ""
+  /// The result of its `HTTPCheck`.
+  public var check: Check?
+
+  public struct Check: Hashable, Sendable {
+    public var digest: String
+    public var port: UInt16
+    public var outcome: ProbeOutcome
+
+    public init(digest: String, port: UInt16, outcome: ProbeOutcome) {
+      self.digest = digest
+      self.port = port
+      self.outcome = outcome
+    }
+  }
 
   public init() {}
 

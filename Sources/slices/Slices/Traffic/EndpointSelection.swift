@@ -97,6 +97,7 @@ public struct EndpointSelection: Hashable, Sendable {
           capacities[export.cluster] ?? Capacity(usual: ready, steady: ready),
           percent: reachability.draining[export.cluster] ?? 100)
         pool.lends = export.silentPorts.isEmpty || !heedsProbes(of: export.cluster)
+        pool.isLastResort = tolerated > .answering
         return pool
       }
       shares = Spillover(policy: policy, reachability: reachability).shares(of: pools)

@@ -14,6 +14,8 @@ struct Spillover {
     let offered: Int
     /// False if a port has never answered a probe.
     var lends = true
+    /// True if it counts endpoints that their probes speak against.
+    var isLastResort = false
 
     init(_ cluster: String, ready: Int, _ capacity: Capacity, percent: Int) {
       self.cluster = cluster
@@ -87,7 +89,7 @@ struct Spillover {
   private func share(_ pool: Pool, _ count: Int, _ place: String) -> Share {
     var reason = place
     if pool.ready < pool.usual { reason += ", \(pool.ready) ready, usually \(pool.usual)" }
-    if pool.steady < pool.ready { reason += ", recovering" }
+    if pool.steady < pool.ready, !pool.isLastResort { reason += ", recovering" }
     if reachability.draining[pool.cluster] != nil { reason += ", draining" }
     return Share(
       cluster: pool.cluster, count: count, ready: pool.ready, reason: reason)

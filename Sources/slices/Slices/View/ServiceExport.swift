@@ -38,7 +38,7 @@ public struct ServiceExport: Hashable, Sendable {
   public var answeredPorts: [UInt16] = []
   /// Those that are probed, and at which none has. The probe may be wrong, so they only stop spillover.
   public var silentPorts: [UInt16] = []
-  /// The `HTTPCheck.digest` that those lists go with.
+  /// The `HTTPCheck.digest` of a check that has passed.
   public var check = ""
 
   public static let portLimit = 128
