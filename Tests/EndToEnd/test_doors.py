@@ -3,9 +3,9 @@
 import socket
 
 import pytest
-from test_diversions import Case
 
 from lab import clusters, node_lab, wire
+from test_diversions import Case
 
 
 class Doors(Case):
@@ -28,7 +28,8 @@ class Doors(Case):
         web, db = family.at("b", 77), family.at("b", 78)
         node.host.check(["nft", (
             f"table {family.table} proxy {{ chain services {{ type nat hook prerouting priority dstnat; "
-            f"{family.table} daddr {self.cluster_ip} meta l4proto {{ tcp, udp }} th dport 80 dnat to {self.at(web)}; }}; }}")])
+            f"{family.table} daddr {self.cluster_ip} meta l4proto {{ tcp, udp }} th dport 80 "
+            f"dnat to {self.at(web)}; }}; }}")])
         door = {"service": "shop/web", "targets": {"TCP": [self.at(web)], "UDP": [self.at(web)]}}
 
         def settle(**settings):
@@ -54,8 +55,9 @@ class Doors(Case):
         self.assertEqual([self.outcome(outsider, address) for address in (web, db)], ["web", "TimeoutError"])
         self.assertEqual(self.outcome(member, db), "db")
 
+        groups = dict.fromkeys(("_all", "pay"), node.sources[family])
         for group, expected in (("pay", "ConnectionRefusedError"), ("shop", "web")):
-            settle(doors=opened, access={"enforced": True, "groups": {"_all": node.sources[family], "pay": node.sources[family]},
+            settle(doors=opened, access={"enforced": True, "groups": groups,
                                          "outbound": [{"permits": [{"rule": "one", "group": group}]}]})
             self.becomes(outsider, self.cluster_ip, expected)
         # A member does not gain the door's permissions.

@@ -21,8 +21,8 @@ def test_a_move_costs_outside_clients_no_request(lab, with_starling, with_traefi
 
 def test_the_annotation_turns_a_refusal_into_an_answer(lab, with_starling, namespace):
     here = twins.Site("eu", namespace)
-    for application in (Application("eu", "web", 0, namespace=namespace), Application("us", "web", namespace=namespace)):
-        front_door.start(application)
+    for context, replicas in (("eu", 0), ("us", 1)):
+        front_door.start(Application(context, "web", replicas, namespace=namespace))
     here.kubectl("patch", "service/web", "-p", '{"spec": {"type": "LoadBalancer"}}')
     outsider = twins.client("outsider")
     outsider["metadata"]["labels"] = {"starling.dev/opt-out": "true"}

@@ -43,8 +43,10 @@ CLUSTER_IP, DERIVED_IPS = "    - ipBlock: {cidr: <ClusterIP of %s>/32}\n", r"(?:
 UNTRANSLATED = "starling.dev/untranslated-clusters"
 HOSTNAME = r"\1      hostname: \3-%d\n\2      source: true\n\4"
 NEVER_ANSWERED = """\
-- {detail: 'port 80 has never answered a probe from the slice, so it gets no spillover', fix: 'Check that the server runs,
-    and that NetworkPolicies and firewalls admit the slice''s range. If only the probe is shut out, add the service to the
+- {detail: 'port 80 has never answered a probe from the slice, so it gets no spillover', fix: \
+'Check that the server runs,
+    and that NetworkPolicies and firewalls admit the slice''s range. If only the probe is shut out, \
+add the service to the
     slice''s `traffic.skipProbes`.', outcome: warning, title: the endpoints of \\1 answer probes}
 """
 
@@ -83,7 +85,8 @@ INTENDED: list[Difference] = [
     Difference("kubernetes/*/b: ServiceImport */[aw]??", "<digest>}", f"<digest>, {UNTRANSLATED}: b}}", COPIES),
     Difference("kubernetes/*/b: ServiceImport shop/cache", "<digest>}", f"<digest>,\n    {UNTRANSLATED}: b}}", COPIES),
     Difference("standalone/*", r"rotation: \{", r"\g<0>grace: 168h, ", "a new field of slices"),
-    Difference("standalone/*", r"(?m)^( +)traffic:\n", r"\g<0>\1  followReplicas: false\n\1  frontDoor: false\n", "new fields of slices"),
+    Difference("standalone/*", r"(?m)^( +)traffic:\n", r"\g<0>\1  followReplicas: false\n\1  frontDoor: false\n",
+               "new fields of slices"),
     Difference("kubernetes/*/*: Deployment */starling-gateway-*", "  template:\n    metadata:\n",
                r"\g<0>      annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: 'run,tun'}\n",
                EVICTION),

@@ -6,9 +6,9 @@ import select
 import socket
 
 import pytest
-from test_diversions import Case
 
 from lab import clusters, node_lab, wire
+from test_diversions import Case
 
 
 class Feed(wire.Worker):
@@ -104,7 +104,8 @@ class Failover(Case):
         target = self.family.pod(0, 2)
 
         def becomes(outcome):
-            clusters.eventually(lambda: self.status("a-node0").get("probes", {}).get(outcome) == [name], 30, outcome, 0.1)
+            clusters.eventually(lambda: self.status("a-node0").get("probes", {}).get(outcome) == [name],
+                                30, outcome, 0.1)
 
         with contextlib.closing(wire.open_socket(pod, target, socket.SOCK_STREAM)) as listener:
             listener.bind((target, 80))
@@ -112,7 +113,8 @@ class Failover(Case):
             a.start()
             becomes("answered")
             # As a NetworkPolicy that does not admit the slice.
-            node.host.check(["nft", "add table inet wall; add chain inet wall pods { type filter hook forward priority 0; };"
+            node.host.check(["nft", "add table inet wall;"
+                             "add chain inet wall pods { type filter hook forward priority 0; };"
                              f"add rule inet wall pods {self.family.table} saddr {self.family.cidr} drop"])
             becomes("unanswered")
             node.host.check(["nft", "delete table inet wall"])

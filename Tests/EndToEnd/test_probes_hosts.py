@@ -37,7 +37,8 @@ class Probes(FleetCase):
             # A firewall that stops only the probes cannot empty the service.
             begin = len(client.calls)
             for server in (first, second):
-                server.host.check(["nft", "add table inet wall; add chain inet wall in { type filter hook input priority 0; };"
+                server.host.check(["nft", "add table inet wall;"
+                                   "add chain inet wall in { type filter hook input priority 0; };"
                                    f"add rule inet wall in tcp dport {PORT} tcp sport >= 61440 drop"])
             clusters.eventually(lambda: self.a.cli("describe", "service", "shop/api").count("(failing)") == 2, 30,
                                 "both fail their probes", 0.2)

@@ -1,4 +1,4 @@
-"""How long requests fail when real clusters and hosts lose Pods, nodes and servers, with Kubernetes' default timings."""
+"""How long requests fail when real clusters and hosts lose Pods, nodes and servers. Kubernetes has its defaults."""
 
 import argparse
 import contextlib
@@ -61,7 +61,8 @@ class Results:
 
     def add_event(self, name: str, event: Event, goal: float | None) -> None:
         """Without a goal in seconds, no new connection may fail."""
-        self.figures[f"{name}_failed"] = f"{len(event.failed())} of {sum(one.mode == 'new' for one in event.calls if one.target != TWIN)}"
+        count = sum(one.mode == "new" and one.target != TWIN for one in event.calls)
+        self.figures[f"{name}_failed"] = f"{len(event.failed())} of {count}"
         if goal is not None:
             self.add_seconds(f"{name}_last_failure", event.last_failure(), goal)
         elif event.failed():
@@ -73,8 +74,8 @@ class Results:
         """`kept` is a client that uses one connection until that fails."""
         for mode in modes:
             for target in sorted({one.target for one in event.calls if one.mode == mode}):
-                self.figures[f"{name}_{mode}_{target}"] = (
-                    f"{len(event.failed(mode, [target]))} failed, the last after {event.last_failure(mode, [target]):.1f} s")
+                count, last = len(event.failed(mode, [target])), event.last_failure(mode, [target])
+                self.figures[f"{name}_{mode}_{target}"] = f"{count} failed, the last after {last:.1f} s"
 
 
 def planned_events(lab: world.World, results: Results) -> None:
@@ -101,9 +102,9 @@ def _lose_node(lab: world.World, node: Node, pair: twins.Twins, results: Results
         Workloads(cluster).place(Selector(pair.here.namespace, "app=server"), place)
     pair.here.settle(2)
     address = pair.there.kubectl("get", "service/web", "-o", "jsonpath={.spec.clusterIP}")
-    flows = [f"kept,{SERVICE},{address},80"] * 8
+    flows = [*pair.there.python("member"), "-c", twins.PROGRAM, "call", *[f"kept,{SERVICE},{address},80"] * 8]
     callers = {"local": pair.calls(["member"], ["new", "kept"], with_import=True),
-               "remote": Calls({"member": [*pair.there.python("member"), "-c", twins.PROGRAM, "call", *flows]}, ["kept"])}
+               "remote": Calls({"member": flows}, ["kept"])}
     with contextlib.ExitStack() as stack:
         for calls in callers.values():
             calls.start()
@@ -132,7 +133,8 @@ def power_losses(lab: world.World, results: Results) -> None:
         workloads.lead_from(third)
         _lose_node(lab, second, pair, results, "node", LOSS_SECONDS)
         # Kubernetes would replace the lost Pod only after five minutes.
-        pair.here.kubectl("delete", "pods", "-l", "app=server", f"--field-selector=spec.nodeName={second.name}", "--force")
+        pair.here.kubectl("delete", "pods", "-l", "app=server",
+                          f"--field-selector=spec.nodeName={second.name}", "--force")
         pair.here.settle(2)
         workloads.concentrate_on(third)
         _lose_node(lab, third, pair, results, "leaders_node", LEADER_SECONDS)
@@ -168,7 +170,8 @@ def host_crash(results: Results) -> None:
             began = time.time()
             server.crash()
             client.wait_for("c", count=100)
-        results.add_event("host_crash", Event(began, [one for one in client.calls if one.began >= began]), SILENCE_SECONDS)
+        calls = [one for one in client.calls if one.began >= began]
+        results.add_event("host_crash", Event(began, calls), SILENCE_SECONDS)
 
 
 PARTS = ("planned", "power", "exports", "hosts")

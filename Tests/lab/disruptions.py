@@ -147,9 +147,10 @@ def _has_waited(request: Request) -> bool:
 
 
 def assert_stale_ports_work(lab: World, outage: Outage) -> None:
-    """The node of a client remembers the endpoint of an unanswered connection. The kernel repeats a port only now and then,
-    so this repeats some on purpose. The node is still off."""
-    for index, (cluster, stream) in enumerate(zip(lab.clusters.values(), (outage.outbound, outage.inbound), strict=True)):
+    """The node of a client remembers the endpoint of an unanswered connection. The kernel repeats a port only now and
+    then, so this repeats some on purpose. The node is still off."""
+    for index, cluster in enumerate(lab.clusters.values()):
+        stream = (outage.outbound, outage.inbound)[index]
         ports = [str(one.source_port) for one in stream.requests if _has_waited(one)][-10:]
         name = installed.name(1 - index)
         command = installed.client(cluster.name, installed.PROGRAM, "revisit", name, *ports, pod=_client(cluster))

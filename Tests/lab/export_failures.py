@@ -74,8 +74,8 @@ def _wait_for(calls: Calls, place: str, count: int = ANSWERS) -> None:
 
 def _wait_for_some(calls: Calls, place: str) -> None:
     first = len(calls.all)
-    eventually(lambda: {one.target for one in calls.all[first:] if (one.mode, one.place) == ("new", place)} >= {*TARGETS},
-               WAIT_SECONDS, f"answers from {place}", 0.2)
+    eventually(lambda: {one.target for one in calls.all[first:] if (one.mode, one.place) == ("new", place)}
+               >= {*TARGETS}, WAIT_SECONDS, f"answers from {place}", 0.2)
 
 
 def since(began: float, calls: Calls) -> Event:
@@ -100,7 +100,7 @@ def spillover_meets_a_policy(twins: Twins) -> Event:
         _wait_for(calls, "here", 10)
         with shut_off(twins):
             describe = ("describe", "service", f"{twins.here.namespace}/web")
-            eventually(lambda: output(*describe).count("(failing)") == 2, WAIT_SECONDS, "the export fails its probes", 0.5)
+            eventually(lambda: output(*describe).count("(failing)") == 2, WAIT_SECONDS, "failing probes", 0.5)
             began = time.time()
             shortage.enter_context(traffic_policy(twins, minReadyEndpoints=2))
             _wait_for(calls, "here")
@@ -133,8 +133,8 @@ def unreachable_api_server(cluster: Cluster) -> Iterator[None]:
 def exporter_lost_without_api_server(
         twins: Twins, own: Cluster, lost: Cluster, left: str = "here",
         outage: Callable[[Cluster], contextlib.AbstractContextManager[None]] = stopped_api_server) -> Event:
-    """The calls go to the second cluster, which is cut off. They have to reach the place `left`, and go on while the API
-    server returns."""
+    """The calls go to the second cluster, which is cut off. They have to reach the place `left`, and go on while the
+    API server returns."""
     twins.bypass_kubectl(own.control_plane)
     with traffic_policy(twins, order=["remote", "local"]), contextlib.ExitStack() as cut, _calling(twins) as calls:
         _wait_for_some(calls, "there")

@@ -56,7 +56,8 @@ class Customer(wire.Worker):
 
 def address_of(site: twins.Site, name: str) -> str:
     path = "jsonpath={.status.loadBalancer.ingress[0].ip}"
-    return str(eventually(lambda: site.kubectl("get", "service", name, "-o", path), WAIT_SECONDS, "a load balancer", 0.5))
+    return str(eventually(lambda: site.kubectl("get", "service", name, "-o", path),
+                          WAIT_SECONDS, "a load balancer", 0.5))
 
 
 def start(application: Application) -> None:

@@ -33,7 +33,7 @@ struct SwingRule {
           arrivals[caller, default: [:]][address, default: 0] += 1
           guard let count = arrivals[caller]?[address], count > limit else { continue }
           return
-            "the requests of c\(index + 1) for \(service) have gone to \(address) \(count) times anew"
+            "the requests of c\(index + 1) for \(service) have moved to \(address) \(count) times"
         }
         used[caller] = current
       }

@@ -19,7 +19,7 @@ public struct HostDiagnosis: Sendable {
   public var fileProblems: [String] = []
   /// The reason why the peer cannot probe ports.
   public var probeProblem: String?
-  /// What an HTTP check has got in place of a good answer.
+  /// The request and the answer of each HTTP check that fails.
   public var failedChecks: [ServiceName: String] = [:]
   public var packetRules = PacketRules.loaded
   /// The chains that drop all forwarded packets of `guests`.

@@ -9,6 +9,8 @@ public struct EchoSocket: ~Copyable {
   private let family: IPAddress.Family
   private let identifier: UInt16
 
+  /// Opens the socket.
+  ///
   /// - Parameter hearsQuestions: false for a gateway, which all nodes ask.
   public init(_ family: IPAddress.Family, hearsQuestions: Bool = true) throws(SystemError) {
     let number = starling_node_echo_socket(Int32(family.rawValue))
@@ -66,7 +68,7 @@ public struct EchoSocket: ~Copyable {
     }
   }
 
-  /// What has come since the last call.
+  /// The packets since the last call.
   public struct Heard {
     /// The addresses that answered.
     public var answers: [IPAddress] = []

@@ -1,7 +1,7 @@
 public import Base
 public import Slices
 
-/// What a node does with callers outside of the slice that want a Service's endpoints in other clusters.
+/// A node's rule for callers outside of the slice that want a Service's endpoints in other clusters.
 public struct NodeDoor: Hashable, Sendable {
   public struct Target: Hashable, Sendable {
     public var endpoint: IPEndpoint

@@ -1,7 +1,7 @@
 public import Base
 public import Slices
 
-/// Where a node sends the connections to one port of a service, if their endpoint's cluster does not answer.
+/// The endpoints to which a node sends the connections to one port of a service, if their endpoint's cluster does not answer.
 public struct NodeFallback: Hashable, Sendable {
   public var service: ServiceName
   public var transport: TransportProtocol

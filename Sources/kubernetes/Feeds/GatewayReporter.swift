@@ -26,7 +26,7 @@ actor GatewayReporter {
   private var complaint = ""
   private var agentStamp: FileStamp?
   private var lostNodes: [String: [IPAddress]] = [:]
-  /// What the agent was told last, and when.
+  /// The content of the agent's file, and the time of its writing.
   private var answering: (ranges: [String: Set<IPPrefix>], at: Instant)?
 
   private struct Told {

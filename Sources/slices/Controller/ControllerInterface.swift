@@ -155,7 +155,7 @@ public struct ClusterPlan: Sendable {
 public struct DataPathReport: Hashable, Sendable {
   /// The slice addresses of planned endpoints that no node serves yet.
   public var unserved: [ServiceName: Set<IPAddress>] = [:]
-  /// What the platform has measured, keyed by service, then by slice address. It passes `.changed` when that changes.
+  /// The platform's measurements, keyed by service, then by slice address. It passes `.changed` when that changes.
   public var probes: [ServiceName: [IPAddress: EndpointProbes]] = [:]
   /// The reasons why the platform cannot serve slices, keyed by slice.
   public var failures: [String: String] = [:]

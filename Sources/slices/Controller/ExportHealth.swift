@@ -5,7 +5,7 @@ internal import Slices
 struct ExportHealth: Sendable {
   /// How long an endpoint has to answer again. Each relapse doubles it, up to the limit.
   static let holds: ClosedRange<Duration> = .seconds(10) ... .seconds(320)
-  /// How long an endpoint has to serve before a failure is no relapse.
+  /// How long an endpoint has to serve before a failure is not a relapse.
   static let calm: Duration = .seconds(600)
   /// How long the probes may take to notice that a newly ready endpoint listens.
   static let grace: Duration = .seconds(3)

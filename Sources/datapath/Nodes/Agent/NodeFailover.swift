@@ -3,7 +3,7 @@ public import Netlink
 public import NodeObjects
 public import Slices
 
-/// What a node does by itself about clusters that do not answer.
+/// A node's own answer to clusters that do not answer.
 ///
 /// kube-proxy may go on choosing their endpoints. The agent's namespace translates such a connection a second time, to the
 /// first tier of its `NodeFallback` that answers. So it changes only connections that would fail.

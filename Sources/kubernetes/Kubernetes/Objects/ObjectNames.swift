@@ -21,7 +21,7 @@ public enum ObjectNames {
   /// The annotation by which a Service asks for the endpoints of other clusters, or declines them. As a label of a Namespace,
   /// `false` declines for all of its Services.
   public static let span = "starling.dev/span"
-  /// With `true`, clients outside of the slice reach a Service's endpoints in other clusters.
+  /// The annotation that lets clients outside of the slice reach a Service's endpoints in other clusters.
   public static let frontDoor = "starling.dev/front-door"
   /// The label of a Service that stands in for the Service of another cluster.
   public static let standIn = "starling.dev/stand-in"

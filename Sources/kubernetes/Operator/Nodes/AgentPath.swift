@@ -21,7 +21,7 @@ struct AgentPath: PathPlanner {
   /// The nodes that have copies.
   private var copying: Set<String> = []
 
-  /// The nodes with a Pod of a slice that is no source yet.
+  /// The nodes with a Pod of a slice that is not a source yet.
   private var expecting: Set<String> = []
   private var hasClosedDoors = false
 

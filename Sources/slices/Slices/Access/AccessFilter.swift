@@ -36,7 +36,7 @@ public struct AccessFilter: Hashable, Sendable {
   /// The groups that have a caller on the node.
   public var callingGroups: Set<String> { Set(groups.keys) }
 
-  /// Adds a caller that is no Pod, with the permissions of a namespace.
+  /// Adds a caller that is not a Pod, with the permissions of a namespace.
   public mutating func add(_ address: IPAddress, toNamespace namespace: String) {
     for group in [namespace, Self.everyone] { groups[group, default: []].append(address) }
   }

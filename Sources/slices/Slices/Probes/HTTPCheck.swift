@@ -19,7 +19,7 @@ public struct HTTPCheck: Hashable, Sendable {
     reader.refuseUnknownFields()
     guard let port, numbers.contains(port) else {
       reader.report(
-        "port", "is no TCP port of the service",
+        "port", "is not a TCP port of the service",
         allowed: numbers.isEmpty ? "none" : numbers.map(String.init).joined(separator: ", "))
       return nil
     }

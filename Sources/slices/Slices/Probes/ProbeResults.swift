@@ -38,7 +38,7 @@ public struct ProbeResults: Hashable, Sendable {
   }
 }
 
-/// What a platform has measured of one endpoint.
+/// A platform's measurements of one endpoint.
 public struct EndpointProbes: Hashable, Sendable {
   /// Keyed by the TCP port of the service.
   public var ports: [UInt16: ProbeOutcome] = [:]

@@ -1,4 +1,4 @@
-/// How far the clients of an exported Service get that are no Pods of the slice, such as those of its load balancer.
+/// How far the clients of an exported Service get that are not Pods of the slice, such as those of its load balancer.
 public enum OutsideReach: String, CaseIterable, Hashable, Sendable {
   /// They need a Pod in the Service's cluster.
   case local

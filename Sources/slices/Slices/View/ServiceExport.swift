@@ -32,7 +32,7 @@ public struct ServiceExport: Hashable, Sendable {
   public var endpoints: [ServiceEndpoint]
   /// The number of Pods that the service's owners ask for; `nil` if the exporter does not say.
   public var replicas: Int?
-  /// `nil` if the exporter knows of no clients outside of the slice.
+  /// The reach of its clients outside of the slice; `nil` if the exporter knows of none.
   public var outside: OutsideReach?
   /// The TCP ports at which an endpoint has answered a probe since the export began, ascending.
   public var answeredPorts: [UInt16] = []
