@@ -115,6 +115,7 @@ def _lose_node(lab: world.World, node: Node, pair: twins.Twins, results: Results
     results.add_outage(event, outage, goal)
     for name, calls in callers.items():
         results.add_beside_twin(f"{event}_{name}", export_failures.since(outage.began, calls), ["new", "kept"])
+    print({key: value for key, value in results.figures.items() if key.startswith(event)}, flush=True)
 
 
 def power_losses(lab: world.World, results: Results) -> None:

@@ -105,6 +105,8 @@ def spillover_meets_a_policy(twins: Twins) -> Event:
             shortage.enter_context(traffic_policy(twins, minReadyEndpoints=2))
             _wait_for(calls, "here")
         _wait_for_some(calls, "there")
+    twins.there.scale(1)
+    twins.there.settle()
     return since(began, calls)
 
 
