@@ -248,6 +248,8 @@ class Gateways(unittest.TestCase):
             mesh.start("a", "--metrics", "127.0.0.1:7490")
             mesh.start("b")
             mesh.ping("a", "b")
+            # A tunnel does not wait for the server of the metrics. This line does.
+            clusters.eventually(lambda: '"event":"listening"' in mesh.said("a"), 20, "the gateway has started", 0.05)
 
             def get(path):
                 with urllib.request.urlopen(f"http://127.0.0.1:7490{path}", timeout=5) as answer:

@@ -12,7 +12,7 @@ public enum GatewayMetricsServer {
   /// Serves until the task is cancelled. A problem is one line, and no reason to stop the tunnels.
   public static func run(
     _ endpoint: IPEndpoint, logger: Logger,
-    status: @escaping @Sendable () -> GatewayStatus
+    status: @escaping @Sendable () -> GatewayStatus, onListening: @escaping @Sendable () -> Void
   ) async throws {
     let registry = MetricsRegistry()
     ProcessMetrics.register(in: registry)
@@ -31,7 +31,8 @@ public enum GatewayMetricsServer {
         }
         return router
       },
-      group: MultiThreadedEventLoopGroup.singleton, logger: logger, onListening: { _ in })
+      group: MultiThreadedEventLoopGroup.singleton, logger: logger,
+      onListening: { _ in onListening() })
     try await listener.run()
   }
 }

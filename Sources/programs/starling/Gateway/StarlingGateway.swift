@@ -55,8 +55,8 @@ struct StarlingGateway: ParsableCommand {
           }))
       let keeper = PlanKeeper(path: plan, mark: mark, file: file, gateway: gateway)
       keeper.apply(file, digest: digest)
-      Self.say(GatewayReport.listening(gateway.status()))
       if let metrics { try serveMetrics(metrics, gateway) }
+      Self.say(GatewayReport.listening(gateway.status()))
       serve(gateway, keeper, signals)
       gateway.stop(lingering: Self.linger)
       keeper.removeStatus()
@@ -83,14 +83,19 @@ struct StarlingGateway: ParsableCommand {
     return true
   }
 
+  /// Returns when the address is bound, or cannot be. The tunnels already carry packets meanwhile.
   private func serveMetrics(_ text: String, _ gateway: Gateway) throws {
     guard let endpoint = IPEndpoint(text) else {
       throw GatewayError.refused("--metrics \(text): not an address such as 127.0.0.1:7490")
     }
     let quiet = StandardErrorLog.logger("starling-gateway", level: "critical", format: .text)
+    let started = DispatchSemaphore(value: 0)
+    defer { started.wait() }
     Task.detached {
+      defer { started.signal() }
       do {
-        try await GatewayMetricsServer.run(endpoint, logger: quiet, status: { gateway.status() })
+        try await GatewayMetricsServer.run(
+          endpoint, logger: quiet, status: { gateway.status() }, onListening: { started.signal() })
       } catch {
         // The tunnels go on.
         Self.complain("\(error)")
