@@ -124,11 +124,12 @@ def stopped_api_server(cluster: Cluster) -> Iterator[None]:
 def unreachable_api_server(cluster: Cluster) -> Iterator[None]:
     """No Pod reaches it. The kubelets and the controllers do, so that the cluster is fit for other tests afterwards."""
     address = cluster.kubectl("get", "service/kubernetes", "-o", "jsonpath={.spec.clusterIP}")
-    rule = ("PREROUTING", "-t", "raw", "-d", address, "-j", "DROP")
+    table = "table ip api-outage"
+    chain = f"chain calls {{ type filter hook prerouting priority raw; ip daddr {address} drop; }}"
     with contextlib.ExitStack() as stack:
         for node in cluster.nodes:
-            node.run("iptables", "-I", *rule)
-            stack.callback(node.run, "iptables", "-D", *rule)
+            node.run("nft", f"{table} {{ {chain}; }}")
+            stack.callback(node.run, "nft", f"delete {table}")
         yield
 
 
