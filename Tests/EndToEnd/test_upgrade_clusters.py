@@ -63,8 +63,9 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
     registry = os.environ["STARLING_TEST_REGISTRY"]
     subprocess.run([old / "starling", "install", *both, "--registry", registry], check=True)
     installed.deploy(bare)
-    edits.make(bare[0])
-    edited = edits.read(bare[0])
+    has_names = "starling-names" in lab.clusters["eu"].kubectl("-n", HOME, "get", "deployments", "-o", "name")
+    edits.make(bare[0], has_names)
+    edited = edits.read(bare[0], has_names)
     node = lab.clusters["eu"].nodes[0]
 
     def has_plugin():
@@ -105,7 +106,7 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
         if load:
             load.assert_no_loss()
             eventually(lambda step=step: shared_facts() == {None if step else "Shared"}, 60, "the node diverts", 1)
-        assert edits.read(bare[0]) == edited
+        assert edits.read(bare[0], has_names) == edited
         installed.deploy(bare)
         assert len(Workloads(eu).pods(PEERS)) == len(Workloads(eu).ready(PEERS)) == peers
         eventually(lambda peers=peers: members() == ["alive"] * peers, 60, f"the older cluster sees {peers} peers", 1)

@@ -8,19 +8,21 @@ WORKLOADS = ("daemonset/starling-node", "deployment/starling-names", "statefulse
 POLICY = "validatingadmissionpolicy/starling-peer-dns"
 
 
-def make(context: str) -> None:
-    """Returns when the Pods run with the edits."""
+def make(context: str, has_names: bool = True) -> None:
+    """Returns when the Pods run with the edits. An install of commit 2541771 has no Deployment of name servers."""
     def run(*words: str) -> None:
         kubectl(context, "-n", HOME, *words)
     options = {"STARLING_RANGES_PODS": "10.244.0.0/20", "STARLING_LOG_LEVEL": "notice"}
     run("patch", "configmap/starling-peer", "-p", json.dumps({"data": options}))
     run("set", "resources", WORKLOADS[0], "-c", "agent", "--limits=memory=300Mi")
-    run("set", "resources", WORKLOADS[1], "--limits=memory=400Mi")
+    if has_names:
+        run("set", "resources", WORKLOADS[1], "--limits=memory=400Mi")
     pod = {"tolerations": [{"key": "system", "operator": "Exists"}], "terminationGracePeriodSeconds": 25}
     run("patch", WORKLOADS[2], "-p", json.dumps({"spec": {"template": {"spec": pod}}}))
     run("annotate", "--overwrite", "service/starling", "example.org/owner=network")
     for workload in WORKLOADS:
-        run("rollout", "status", workload, "--timeout=240s")
+        if has_names or workload != WORKLOADS[1]:
+            run("rollout", "status", workload, "--timeout=240s")
 
 
 def edit_a_policy(context: str) -> None:
@@ -29,7 +31,7 @@ def edit_a_policy(context: str) -> None:
             json.dumps([{"op": "add", "path": "/spec/validations/-", "value": rule}]))
 
 
-def read(context: str) -> dict[str, str]:
+def read(context: str, has_names: bool = True) -> dict[str, str]:
     """The present values of the fields that `make` and `edit_a_policy` change."""
     pod = ".spec.template.spec"
     paths = {
@@ -38,4 +40,4 @@ def read(context: str) -> dict[str, str]:
         WORKLOADS[2]: f"{{{pod}.tolerations}} {{{pod}.terminationGracePeriodSeconds}}",
         "service/starling": r"{.metadata.annotations.example\.org/owner}", POLICY: "{.spec.validations[-1].message}"}
     return {name: str(kubectl(context, "-n", HOME, "get", name, "-o", f"jsonpath={path}"))
-            for name, path in paths.items()}
+            for name, path in paths.items() if has_names or name != WORKLOADS[1]}
