@@ -22,7 +22,9 @@ import Testing
     return try SliceManifest(document(.map(fields: standard.merging(fields) { $1 })))
   }
 
-  private mutating func export(_ namespace: String, _ name: String, from cluster: String) throws {
+  private mutating func export(
+    _ namespace: String, _ name: String, from cluster: String, health: EndpointHealth = .answering
+  ) throws {
     let block = world.view.slices["blue"]?.member(cluster)?.block
     let address = try #require(block?.address(at: 40))
     let path = "slice/blue/export/\(cluster)/\(namespace)/\(name)"
@@ -30,8 +32,10 @@ import Testing
       cluster: cluster, service: ServiceName(namespace: namespace, name: name),
       ports: [ServicePort(port: 80)])
     world.set(path, export.value, in: .slice("blue"))
+    var endpoint = ServiceEndpoint(address: address)
+    endpoint.health = health
     world.set(
-      "\(path)/0", ExportShard(endpoints: [.init(address: address)]).value, in: .slice("blue"))
+      "\(path)/0", ExportShard(endpoints: [endpoint]).value, in: .slice("blue"))
   }
 
   private func loss(_ plan: SlicePlan) -> [String] {
@@ -81,6 +85,14 @@ import Testing
     #expect(try loss(["exports": rules]) == ["pay/db ends in [c] for [abc]"])
     let policies: Value = ["policies": [["services": ["shop/web"], "order": ["local"]]]]
     #expect(try loss(["traffic": policies]) == ["shop/web ends in [] for [ac]"])
+  }
+
+  @Test mutating func aPolicyThatLeavesOnlyFailingEndpointsCounts() throws {
+    let policies: Value = ["policies": [["services": ["shop/web"], "order": ["cluster/c"]]]]
+    try export("shop", "web", from: "c")
+    #expect(try loss(["traffic": policies]) == [])
+    try export("shop", "web", from: "c", health: .failing)
+    #expect(try loss(["traffic": policies]) == ["shop/web ends in [] for [ab]"])
   }
 
   @Test mutating func accessRulesCutWhatTheyStopAllowing() throws {

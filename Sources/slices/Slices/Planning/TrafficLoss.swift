@@ -176,7 +176,7 @@ private struct SliceComparison {
     return out
   }
 
-  /// Whether the slice's traffic policies give a cluster's clients any endpoint.
+  /// Whether the slice's traffic policies give a cluster's clients any endpoint that does not fail its probes.
   private mutating func isServed(
     _ cluster: String, by service: ServiceImport, in slice: SliceView
   ) -> Bool {
@@ -184,6 +184,9 @@ private struct SliceComparison {
     neighbourhoods[cluster] = near
     var reachability = Reachability(local: cluster, reachable: oldPaths[cluster] ?? [])
     (reachability.zone, reachability.region) = near
-    return !EndpointSelection(service, in: slice, reachability: reachability).shares.isEmpty
+    // On Kubernetes, a cluster's own clients do not take the way of its probes.
+    reachability.heedsOwnProbes = false
+    let selection = EndpointSelection(service, in: slice, reachability: reachability)
+    return !selection.shares.isEmpty && selection.tolerated < .failing
   }
 }
