@@ -9,6 +9,8 @@ from test_diversions import Case
 
 
 class Doors(Case):
+    overlay = "service"
+
     def outcome(self, pod, address, timeout=2):
         try:
             return self.get(pod, address, timeout=timeout)
@@ -20,7 +22,7 @@ class Doors(Case):
 
     def test_a_door_leads_to_its_service_alone_and_as_its_namespace(self):
         family = self.family
-        a, b, both = self.sides("service")
+        a, b, both = self.sides(self.overlay)
         node = a.nodes[0]
         member, outsider = node.pod("member", "shop"), node.pod("outsider", "other")
         self.serve(b.nodes[0].pod("web", "shop", export=77), "web")
@@ -50,7 +52,10 @@ class Doors(Case):
         self.becomes(outsider, self.cluster_ip, "TimeoutError")
 
         opened = [door | {"open": True}]
-        settle(doors=opened)
+        # Other doors, each as large as one may be.
+        crowd = [{"service": f"shop/other-{number}", "open": True, "targets": {"TCP": [
+            self.at(family.at("b", 100 + number), port) for port in range(1, 1025)]}} for number in range(4)]
+        settle(doors=crowd + opened)
         self.becomes(outsider, self.cluster_ip, "web")
         self.assertEqual([self.outcome(outsider, address) for address in (web, db)], ["web", "TimeoutError"])
         self.assertEqual(self.outcome(member, db), "db")
@@ -69,3 +74,8 @@ class Doors(Case):
 class DoorsIPv6(Doors):
     families = (node_lab.V6,)
     cluster_ip = "fd96::20"
+
+
+@pytest.mark.full
+class DoorsBesidePodAddresses(Doors):
+    overlay = "pod"

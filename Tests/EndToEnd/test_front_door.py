@@ -1,11 +1,12 @@
 """Clients outside of the slice, on real clusters. `test_doors.py` has the nodes' rules alone."""
 
 import json
+import subprocess
 
 import pytest
 
 from lab import front_door, installed, twins
-from lab.clusters import eventually
+from lab.clusters import binaries, eventually
 from lab.front_door import ANNOTATION, Customer
 from lab.isolation import call
 from lab.ordinary_changes import Application, read_slice
@@ -13,9 +14,10 @@ from lab.request_stream import WAIT_SECONDS
 from lab.shared_install import output
 
 
-@pytest.mark.parametrize("with_traefik", [True, pytest.param(False, marks=pytest.mark.slow)])
-def test_a_move_costs_outside_clients_no_request(lab, with_starling, with_traefik):
-    requests = front_door.there_and_back(list(lab.clusters.values()), with_traefik)
+@pytest.mark.parametrize("way", [
+    "announced", pytest.param("plain", marks=pytest.mark.slow), pytest.param("spread", marks=pytest.mark.slow)])
+def test_a_move_costs_outside_clients_no_request(lab, with_starling, way):
+    requests = front_door.there_and_back(list(lab.clusters.values()), way)
     assert [one for calls in requests.values() for one in calls if one.error] == []
 
 
@@ -40,6 +42,9 @@ def test_the_annotation_turns_a_refusal_into_an_answer(lab, with_starling, names
         changed = read_slice()
         changed["spec"]["traffic"]["policies"] = [{"services": [f"{namespace}/web"], "order": ["remote"]}]
         assert f"outside clients of {namespace}/web in eu" in output("plan", "-f", "-", text=json.dumps(changed))
+        # Without a terminal and without --yes, it shows its plan and sends nothing.
+        drain = subprocess.run([binaries() / "starling", "drain", "eu"], capture_output=True, text=True)
+        assert drain.returncode and f"outside clients of {namespace}/web in eu" in drain.stdout
 
         here.kubectl("annotate", "service/web", f"{ANNOTATION}=true")
         customer.wait_for("us")

@@ -90,4 +90,15 @@ import Testing
     #expect(door == "open 2" && outside == .local)
     #expect(try world.notes("web")["FrontDoorLimited"]?.contains("externalTrafficPolicy") == true)
   }
+
+  @Test mutating func aDepartureMakesTheOtherClusterReadyOnlyBehindADoor() throws {
+    world.planners["a"]?.departing = [Self.web]
+    world.settle()
+    #expect(world.borrowed("web") == [])
+    try annotate()
+    #expect(world.borrowed("web") == ["b", "b"])
+    world.planners["a"]?.departing = []
+    world.settle()
+    #expect(world.borrowed("web") == [])
+  }
 }

@@ -146,6 +146,27 @@ import Testing
     #expect(workload?.hasOutsideClients == isFound && workload?.leastCount == 0)
   }
 
+  @Test(arguments: [("false", 13), ("true", 18)])
+  mutating func theLastPodBehindADoorGoesAfterANotice(door: String, expected: Int) throws {
+    var manifest = try #require(try SliceManifest(named: "blue", in: registers))
+    manifest.spreads = [Spread(.init(namespace: "shop", name: "web"), replicas: 0)]
+    manifest.spreads[0].shrinkAfter = .seconds(12)
+    registers.apply(try SlicePlan(applying: manifest, to: registers).writes)
+    put(
+      .workloads, cap: "9",
+      spec: ["replicas": 1, "template": ["metadata": ["labels": ["app": "web"]]]],
+      status: ["replicas": 1, "updatedReplicas": 1, "availableReplicas": 1])
+    var service = KubernetesObject(.services, key, ["spec": ["selector": ["app": "web"]]])
+    service.json["metadata"]?["annotations"] = .texts([ObjectNames.frontDoor: door])
+    objects.put(service, .services)
+    var peer = OperatorPeer("a")
+    let first = (1...30).first { second in
+      let now = Now(instant: .zero + .seconds(second), wallMilliseconds: 1)
+      return peer.pass(objects, registers, now: now).actions.contains { $0.id.type == .workloads }
+    }
+    #expect(first == expected)
+  }
+
   @Test mutating func onePodStaysWhereACloudSendsStraightToPods() {
     put(
       .workloads, cap: "9",

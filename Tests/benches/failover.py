@@ -143,8 +143,9 @@ def power_losses(lab: world.World, results: Results) -> None:
 
 def silent_exports(lab: world.World, results: Results) -> None:
     eu, us, asia = lab.clusters.values()
-    for name, calls in front_door.there_and_back([eu, us]).items():
-        results.add_event(f"move_{name}", Event(0, calls), None)
+    for way in front_door.WAYS:
+        for name, calls in front_door.there_and_back([eu, us], way).items():
+            results.add_event(f"move_{way}_{name}", Event(0, calls), None)
     with twins.deployed([eu.name, us.name], nodeName=eu.control_plane.name) as pair:
         pair.wait_until_joined()
         results.add_event("policy", export_failures.policy_shuts_off(pair), SILENCE_SECONDS)

@@ -7,19 +7,20 @@ import http.client
 import os
 import shutil
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from . import installed, shared_install, twins, wire
 from .clusters import eventually
 from .kube import programs
 from .kube.cluster import Cluster
 from .kube.manifests import manifest
-from .ordinary_changes import Application
+from .ordinary_changes import Application, apply_slice, read_slice
 from .request_stream import WAIT_SECONDS
 from .twin_calls import SERVICE, Call
 
 ANNOTATION = "starling.dev/front-door"
 TRAEFIK = "traefik=3.7.1"
+WAYS = ("announced", "plain", "spread")
 
 
 class Customer(wire.Worker):
@@ -104,37 +105,67 @@ def _traefik(cluster: Cluster, site: twins.Site) -> Iterator[str]:
                      f"clusterrolebinding/{home.namespace}", "--wait=false", "--ignore-not-found")
 
 
-def there_and_back(clusters: Sequence[Cluster], with_traefik: bool = True) -> dict[str, list[Call]]:
-    """Returns the requests of each client. Without Traefik, the old Pods stop without a word to Starling."""
+def _by_hand(old: Application, new: Application, wait_for: Callable[..., None], is_announced: bool) -> None:
+    start(new)
+    wait_until_borrowed(twins.Site(old.context, old.namespace))
+    if is_announced:
+        old.kubectl("annotate", "serviceexport/web", "starling.dev/affinity=remote")
+        wait_for(old.context, new.context)
+    old.kubectl("scale", "deployment/web", "--replicas=0")
+    old.kubectl("wait", "--for=delete", "pods", "-l", "app=web", f"--timeout={WAIT_SECONDS}s")
+    wait_for(new.context)
+    old.kubectl("annotate", "serviceexport/web", "starling.dev/affinity-")
+    old.kubectl("scale", "deployment/web", "--replicas=1")
+    old.wait_until_rolled_out()
+    new.kubectl("delete", "deployment/web", "--cascade=foreground")
+    wait_for(old.context)
+
+
+def _by_a_spread(old: Application, new: Application, wait_for: Callable[..., None]) -> None:
+    new.replicas = 0
+    start(new)
+    with contextlib.ExitStack() as stack:
+        for one in (old, new):
+            one.kubectl("label", "deployment/web", "starling.dev/spread-max=1")
+            one.kubectl("create", "clusterrolebinding", one.namespace, "--clusterrole=starling-spread",
+                        f"--serviceaccount={installed.HOME}:starling")
+            stack.callback(one.kubectl, "delete", "clusterrolebinding", one.namespace)
+        before = read_slice()["spec"].get("spread", [])
+        stack.callback(lambda: apply_slice(read_slice(), spread=before))
+        for wanted, left in ((new, old), (old, new)):
+            apply_slice(read_slice(), spread=[*before, {
+                "deployment": f"{old.namespace}/web", "replicas": 1, "shrinkAfter": "10s",
+                "order": [f"cluster/{wanted.context}", "rest"]}])
+            left.kubectl("wait", "--for=delete", "pods", "-l", "app=web", f"--timeout={WAIT_SECONDS}s")
+            wait_for(wanted.context)
+
+
+def there_and_back(clusters: Sequence[Cluster], way: str, with_traefik: bool = True) -> dict[str, list[Call]]:
+    """Returns the requests of each client.
+
+    `way` is one of `WAYS`. With "plain", the old Pods stop without a word to Starling, and Traefik calls the
+    ClusterIP. Otherwise it calls the endpoints."""
     contexts = [cluster.name for cluster in clusters]
     with shared_install.namespace(contexts) as namespace, contextlib.ExitStack() as stack:
         old, new = (Application(context, "web", namespace=namespace) for context in contexts)
-        here, there = (twins.Site(context, namespace) for context in contexts)
+        here = twins.Site(old.context, namespace)
         start(old)
         here.kubectl("patch", "service/web", "-p", '{"spec": {"type": "LoadBalancer"}}')
         here.kubectl("annotate", "service/web", f"{ANNOTATION}=true")
         addresses = {"balancer": address_of(here, "web")}
         if with_traefik:
+            if way == "plain":
+                here.kubectl("annotate", "service/web", "traefik.ingress.kubernetes.io/service.nativelb=true")
             addresses["traefik"] = stack.enter_context(_traefik(clusters[0], here))
         customers = [stack.enter_context(Customer(*one)) for one in addresses.items()]
 
         def wait_for(*places: str) -> None:
             for customer in customers:
                 customer.wait_for(*places)
-
         wait_for(old.context)
         began = time.time()
-        start(new)
-        wait_until_borrowed(here)
-        if with_traefik:
-            here.kubectl("annotate", "serviceexport/web", "starling.dev/affinity=remote")
-            wait_for(*contexts)
-        here.kubectl("scale", "deployment/web", "--replicas=0")
-        here.kubectl("wait", "--for=delete", "pods", "-l", "app=web", f"--timeout={WAIT_SECONDS}s")
-        wait_for(new.context)
-        here.kubectl("annotate", "serviceexport/web", "starling.dev/affinity-")
-        here.kubectl("scale", "deployment/web", "--replicas=1")
-        old.wait_until_rolled_out()
-        there.kubectl("delete", "deployment/web", "--cascade=foreground")
-        wait_for(old.context)
+        if way == "spread":
+            _by_a_spread(old, new, wait_for)
+        else:
+            _by_hand(old, new, wait_for, is_announced=way == "announced")
     return {customer.name: [one for one in customer.calls if one.began >= began] for customer in customers}

@@ -41,13 +41,16 @@ public struct NodeDiversion: Hashable, Sendable {
     min(endpointLimit, room / (2 * max(1, min(count, limit))))
   }
 
-  /// Returns it with lists of at most `most` endpoints. Each node takes others of a long list, so that all get traffic.
+  /// Returns at most `most` endpoints. Each node takes others of a long list, so that all get traffic.
+  public static func sample(_ all: [IPEndpoint], most: Int, for node: String) -> [IPEndpoint] {
+    guard all.count > most else { return all }
+    let ranked = all.map { (StableHash.of("\(node) \($0)"), $0) }.sorted { $0 < $1 }
+    return ranked.prefix(most).map(\.1).sorted()
+  }
+
+  /// Returns it with lists of at most `most` endpoints.
   public func sample(_ most: Int, for node: String) -> NodeDiversion {
-    func sample(_ all: [IPEndpoint]) -> [IPEndpoint] {
-      guard all.count > most else { return all }
-      let ranked = all.map { (StableHash.of("\(node) \($0)"), $0) }.sorted { $0 < $1 }
-      return ranked.prefix(most).map(\.1).sorted()
-    }
+    func sample(_ all: [IPEndpoint]) -> [IPEndpoint] { Self.sample(all, most: most, for: node) }
     var out = self
     (out.targets, out.local) = (sample(targets), sample(local))
     out.sessions.spares = sample(sessions.spares)

@@ -3,31 +3,21 @@ public import Slices
 
 /// A node's rule for callers outside of the slice that want a Service's endpoints in other clusters.
 public struct NodeDoor: Hashable, Sendable {
-  public struct Target: Hashable, Sendable {
-    public var endpoint: IPEndpoint
-    public var transport: TransportProtocol
-
-    public init(_ endpoint: IPEndpoint, _ transport: TransportProtocol) {
-      self.endpoint = endpoint
-      self.transport = transport
-    }
-  }
-
   public var service: ServiceName
   /// True if they pass as the Service's namespace. Otherwise they are refused, as by a Service without Pods.
   public var isOpen: Bool
-  public var targets: Set<Target>
+  public var targets: Set<TransportEndpoint>
 
   /// The most targets of one. Each is a rule in the kernel.
   public static let targetLimit = 1_024
 
-  public init(service: ServiceName, isOpen: Bool, targets: Set<Target>) {
+  public init(service: ServiceName, isOpen: Bool, targets: Set<TransportEndpoint>) {
     self.service = service
     self.isOpen = isOpen
     self.targets = targets
   }
 
-  public var sortedTargets: [Target] {
+  public var sortedTargets: [TransportEndpoint] {
     targets.sorted { ($0.endpoint, $0.transport.rawValue) < ($1.endpoint, $1.transport.rawValue) }
   }
 
@@ -47,7 +37,7 @@ public struct NodeDoor: Hashable, Sendable {
         guard let transport = TransportProtocol(rawValue: list.name),
           let endpoint = item.string.flatMap({ IPEndpoint($0) }), targets.count < Self.targetLimit
         else { throw FieldProblem("doors: \(service) has too many targets, or one is not valid") }
-        targets.insert(Target(endpoint, transport))
+        targets.insert(TransportEndpoint(endpoint, transport))
       }
     }
   }

@@ -261,6 +261,8 @@ public struct Operator: Sendable {
     services.hasCurrentNodes =
       !nodes.hasOlderAgents && objects.isServed(.nodeTables)
       && home?.annotations[ObjectNames.nodeCopies] == nil
+    spreads.giveNotice(of: leadership.mayWrite ? plan.scaleOrders : [], objects, now: now.instant)
+    services.departing = spreads.departures.services
     let imports = services.plan(
       objects, plan.viewOfClients, reachability: plan.reachability,
       refusals: plan.refusals.compactMapValues(\.first?.reason), now: now.wall)
@@ -330,7 +332,7 @@ public struct Operator: Sendable {
     if isCatchingUp { report.recheckAfter = min(catchUpLeft, report.recheckAfter ?? catchUpLeft) }
     report.hasInherited = isCatchingUp
     // No change waits for these: it is in force when the clusters act by it, not when their Pods run.
-    let scaling = spreads.actions(plan.scaleOrders, objects)
+    let scaling = spreads.actions(plan.scaleOrders, objects, now: now.instant)
     if leadership.mayWrite { effects.append(.write(first + scaling + middle + last)) }
     events.update("spreads", spreads.statements(plan, objects))
     recordEvents(objects, now: now, effects: &effects)
@@ -383,6 +385,7 @@ public struct Operator: Sendable {
     var delays: [Duration] = []
     if let end = nodes.deadline { delays.append(end - now) }
     if let delay = services.recheckAfter { delays.append(delay) }
+    if let end = spreads.departures.deadline(after: now) { delays.append(end - now) }
     if spreads.lacksRole { delays.append(SpreadPlanner.roleInterval) }
     if gateways.needsRecheck { delays.append(Self.gatewayInterval) }
     if intake.isWaiting, leadership.isLeader { delays.append(nextIntakeRetry - now) }

@@ -84,7 +84,7 @@ def show(lab: world.World, timeline: Timeline) -> None:
                         "move_ok": not streams.failures}
     text = f"it moved again under a client of eu's load balancer ({front_door.ANNOTATION})"
     with timeline.step("door", text), contextlib.redirect_stdout(sys.stderr):
-        calls = front_door.there_and_back([eu, us], with_traefik=False)["balancer"]
+        calls = front_door.there_and_back([eu, us], "plain", with_traefik=False)["balancer"]
     failed, abroad = sum(bool(one.error) for one in calls), sum(one.place == "us" for one in calls)
     timeline.say(f"{'':21}{failed} of {len(calls)} requests failed; us answered {abroad}")
     timeline.result |= {"door_requests": len(calls), "door_failed": failed, "door_ok": not failed}

@@ -1,24 +1,13 @@
 public import Base
 public import Netlink
 public import NodeObjects
-public import Slices
+internal import Slices
 
 /// A node's own answer to clusters that do not answer.
 ///
 /// kube-proxy may go on choosing their endpoints. The agent's namespace translates such a connection a second time, to the
 /// first tier of its `NodeFallback` that answers. So it changes only connections that would fail.
 public struct NodeFailover: Hashable, Sendable {
-  /// An endpoint as kube-proxy has it.
-  public struct Choice: Hashable, Sendable {
-    public var endpoint: IPEndpoint
-    public var transport: TransportProtocol
-
-    public init(_ endpoint: IPEndpoint, _ transport: TransportProtocol) {
-      self.endpoint = endpoint
-      self.transport = transport
-    }
-  }
-
   private struct Redirection: Hashable, Sendable {
     var transport: TransportProtocol
     var family: IPAddress.Family
@@ -33,7 +22,7 @@ public struct NodeFailover: Hashable, Sendable {
 
   private var redirections: [Redirection] = []
   /// The index of each choice's redirection.
-  private var places: [Choice: Int] = [:]
+  private var places: [TransportEndpoint: Int] = [:]
   /// The endpoints that each diverted address has lost.
   private(set) var dropped: [IPEndpoint: Set<IPEndpoint>] = [:]
 
@@ -68,7 +57,7 @@ public struct NodeFailover: Hashable, Sendable {
   }
 
   /// Returns the endpoints that get the connections of a choice; `nil` if it stands.
-  public func targets(for choice: Choice) -> [IPEndpoint]? {
+  public func targets(for choice: TransportEndpoint) -> [IPEndpoint]? {
     places[choice].map { redirections[$0].targets }
   }
 
@@ -82,14 +71,14 @@ public struct NodeFailover: Hashable, Sendable {
     guard let tier = tiers.first(where: { !$0.isEmpty }) else { return }
     var silent: [IPEndpoint] = []
     for endpoint in fallback.endpoints
-    where isSilent(endpoint) && places[Choice(endpoint, fallback.transport)] == nil {
-      places[Choice(endpoint, fallback.transport)] = redirections.count
+    where isSilent(endpoint) && places[TransportEndpoint(endpoint, fallback.transport)] == nil {
+      places[TransportEndpoint(endpoint, fallback.transport)] = redirections.count
       silent.append(endpoint)
     }
     guard !silent.isEmpty else { return }
-    // Each node takes others of a long list, so that all get traffic.
-    let sample = tier.map { (StableHash.of("\(slice.nodeAddress) \($0)"), $0) }.sorted { $0 < $1 }
-      .prefix(NodeDiversion.endpointLimit).map(\.1).sorted()
+    let sample = NodeDiversion.sample(
+      tier, most: NodeDiversion.endpointLimit, for: "\(slice.nodeAddress)"
+    ).sorted()
     let served = NodePacketRules.targets(slice, attachments)
     redirections.append(
       Redirection(
@@ -114,7 +103,9 @@ public struct NodeFailover: Hashable, Sendable {
     let gone = Set(
       (diversion.targets + diversion.sessions.spares).filter { endpoint in
         isSilent(endpoint)
-          && places[Choice(endpoint, diversion.transport)].map { redirections[$0].hasOwnTargets }
+          && places[TransportEndpoint(endpoint, diversion.transport)].map {
+            redirections[$0].hasOwnTargets
+          }
             != false
       })
     var out = diversion
@@ -172,7 +163,7 @@ public struct NodeFailover: Hashable, Sendable {
 
   /// Returns true if a flow has another target than a new one could get.
   public func outdates(_ flow: DatagramFlow, after old: NodeFailover) -> Bool {
-    let choice = Choice(IPEndpoint(flow.destination, port: flow.port), .udp)
+    let choice = TransportEndpoint(IPEndpoint(flow.destination, port: flow.port), .udp)
     let target = IPEndpoint(flow.target, port: flow.targetPort)
     if let wanted = targets(for: choice) { return !wanted.contains(target) }
     return old.places[choice] != nil && target != choice.endpoint

@@ -26,6 +26,8 @@ struct BorrowedEndpoints {
     var gateways: [String: [IPEndpoint]]?
     /// See `ServicePlanner.hasCurrentNodes`.
     var hasCurrentNodes = true
+    /// See `Departures`.
+    var isDeparting = false
   }
 
   /// How an endpoint appears in the EndpointSlices.
@@ -126,10 +128,7 @@ struct BorrowedEndpoints {
   private func dialled(_ port: ServicePort, _ endpoint: ServiceEndpoint, _ export: ServiceExport)
     -> UInt16?
   {
-    let own = endpoint.ports.applied(to: export.ports)
-    return own.first { $0.port == port.port && $0.transport == port.transport }.map {
-      ImportedEndpoints.dialled($0, isRouted ? [] : ImportedEndpoints.translated(own))
-    }
+    ImportedEndpoints.dialled(port, at: endpoint, of: export, isTranslated: !isRouted)
   }
 
   /// True if all clients can use borrowed endpoints, by the network's design or by the user's word. They are then ready
@@ -174,12 +173,12 @@ struct BorrowedEndpoints {
     }
     let isEmpty = !input.own.isStandIn && !ownEndpoints.contains(where: \.ready)
     guard input.gateways == nil, hasDoor || isEmpty else { return }
-    var (listed, others) = ([NodeDoor.Target](), [NodeDoor.Target]())
+    var (listed, others) = ([TransportEndpoint](), [TransportEndpoint]())
     for export in remote {
       for port in ports.compactMap({ Self.match($0, in: export) }) {
         for endpoint in export.endpoints {
           guard let number = dialled(port, endpoint, export) else { continue }
-          let target = NodeDoor.Target(IPEndpoint(endpoint.address, port: number), port.transport)
+          let target = TransportEndpoint(IPEndpoint(endpoint.address, port: number), port.transport)
           if backends[endpoint.address] != nil {
             listed.append(target)
           } else {
@@ -238,7 +237,8 @@ struct BorrowedEndpoints {
     // A Pod exits before its kubelet reports that, so the slice's clients have to leave it while it terminates.
     let givesWay = ready.isEmpty && !canDivert && !input.own.isReachedFromOutside
     let isListed = own.isEmpty || sharesLoad || givesWay
-    let spare: Listing = !ready.isEmpty && allowsReserve ? .reserve : .withheld
+    let reserve: Listing = !ready.isEmpty && allowsReserve ? .reserve : .withheld
+    let spare = input.isDeparting && sharesLoad ? .ready : reserve
     for target in selected { add(target, index, as: isListed ? .ready : spare) }
     if !own.isEmpty {
       for target in targets(of: selection(among: exports, own: []), among: exports, port) {

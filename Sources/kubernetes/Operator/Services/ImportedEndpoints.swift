@@ -258,6 +258,16 @@ struct ImportedEndpoints {
       ? port.port : port.targetPort
   }
 
+  /// Returns that number for a port of an export; `nil` if the endpoint lacks the port.
+  static func dialled(
+    _ port: ServicePort, at endpoint: ServiceEndpoint, of export: ServiceExport, isTranslated: Bool
+  ) -> UInt16? {
+    let own = endpoint.ports.applied(to: export.ports)
+    return own.first { $0.port == port.port && $0.transport == port.transport }.map {
+      dialled($0, isTranslated ? translated(own) : [])
+    }
+  }
+
   /// Returns the Service ports that the exporter translates for other clusters, such as `80/TCP`. A target port with
   /// such a number is reached through its own Service port.
   private func translated(_ ports: [ServicePort], _ export: ServiceExport) -> Set<String> {

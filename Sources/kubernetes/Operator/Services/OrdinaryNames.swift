@@ -24,6 +24,8 @@ struct OrdinaryNames: Sendable {
     var isFirst: Bool
     /// See `ServicePlanner.hasCurrentNodes`.
     var hasCurrentNodes = true
+    /// See `Departures`.
+    var isDeparting = false
 
     var name: ServiceName { parts.service }
     var now: UInt64 { planning.now.milliseconds }
@@ -300,7 +302,7 @@ struct OrdinaryNames: Sendable {
         own: own, imported: imported, slice: slice, reachability: reachability,
         owner: ObjectID(planning.imports, own.key), parts: input.parts,
         gateways: gateways?.targets(of: input.gatewayImports),
-        hasCurrentNodes: input.hasCurrentNodes))
+        hasCurrentNodes: input.hasCurrentNodes, isDeparting: input.isDeparting))
     (plan.desired, plan.diversions, plan.door) = (
       borrowed.desired, borrowed.diversions, borrowed.door
     )

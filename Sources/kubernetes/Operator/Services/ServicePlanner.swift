@@ -76,6 +76,11 @@ public struct ServicePlanner: Sendable {
     didSet { if hasCurrentNodes != oldValue { dirty.formUnion(entries.keys) } }
   }
 
+  /// See `Departures.services`.
+  var departing: Set<ServiceName> = [] {
+    didSet { dirty.formUnion(departing.symmetricDifference(oldValue)) }
+  }
+
   private var gateways = GatewayEndpoints()
   private var names = OrdinaryNames()
   private(set) var index: ServiceIndex
@@ -392,7 +397,8 @@ public struct ServicePlanner: Sendable {
         parts: EndpointParts(service: service, objects: objects, index: index),
         slice: namespaces[service.namespace].flatMap { view.slices[$0] }, planning: input,
         gatewayImports: gatewayImports[service] ?? [], usesKubeDNS: configuration.usesKubeDNS,
-        isFirst: !hasPlanned, hasCurrentNodes: hasCurrentNodes),
+        isFirst: !hasPlanned, hasCurrentNodes: hasCurrentNodes,
+        isDeparting: departing.contains(service)),
       quotas: &quotas)
     diversions[service] = plan.diversions.isEmpty ? nil : plan.diversions
     doors[service] = plan.door

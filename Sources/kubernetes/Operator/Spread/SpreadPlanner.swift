@@ -10,6 +10,7 @@ struct SpreadPlanner: Sendable {
 
   let cluster: String
   private(set) var lacksRole = false
+  private(set) var departures = Departures()
   private var reader = WorkloadReader()
   private var isWatching = false
 
@@ -39,9 +40,25 @@ struct SpreadPlanner: Sendable {
     return out
   }
 
+  /// Updates `departures`.
+  ///
+  /// - Parameter orders: none unless this peer writes, because a notice counts from when it is written.
+  mutating func giveNotice(of orders: [ScaleOrder], _ objects: ClusterObjects, now: Instant) {
+    var emptied: [DeploymentName: Set<ServiceName>] = [:]
+    for order in orders where order.count == 0 {
+      let deployment = objects[ObjectID(.workloads, Self.key(order.deployment))]
+      let doors = deployment.map { reader.doors(of: K8s.Deployment($0)) } ?? []
+      if !doors.isEmpty { emptied[order.deployment] = doors }
+    }
+    departures.update(emptied, now: now)
+  }
+
   /// Each request names the version that its count was computed from, so a stale view changes nothing.
-  func actions(_ orders: [ScaleOrder], _ objects: ClusterObjects) -> [ObjectDiffer.Action] {
+  func actions(_ orders: [ScaleOrder], _ objects: ClusterObjects, now: Instant) -> [ObjectDiffer
+    .Action]
+  {
     orders.compactMap { order in
+      if order.count == 0, departures.holds(order.deployment, now: now) { return nil }
       let id = reader.target(of: Self.key(order.deployment), in: objects)
       guard let object = objects[id] else { return nil }
       let version = object.resourceVersion

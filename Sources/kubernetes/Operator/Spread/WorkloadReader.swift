@@ -106,6 +106,12 @@ struct WorkloadReader: Sendable {
     }.keys.min()
   }
 
+  /// Returns the Services of a Deployment's Pods that ask for a front door.
+  func doors(of deployment: K8s.Deployment) -> Set<ServiceName> {
+    let names = entrances(of: deployment).filter(\.value.hasDoor).keys
+    return Set(names.map { ServiceName(namespace: deployment.namespace, name: $0) })
+  }
+
   /// Returns true if a cloud sends straight to a Deployment's Pods. No front door helps then, so a spread keeps one.
   func keepsOnePod(_ deployment: K8s.Deployment) -> Bool {
     entrances(of: deployment).values.contains(where: \.isDirect)

@@ -73,10 +73,8 @@ struct FallbackOrder {
     _ endpoints: [ServiceEndpoint], of export: ServiceExport, _ port: ServicePort
   ) -> [IPEndpoint] {
     endpoints.compactMap { endpoint in
-      let own = endpoint.ports.applied(to: export.ports)
-      return own.first { $0.port == port.port && $0.transport == port.transport }.map {
-        IPEndpoint(
-          endpoint.address, port: ImportedEndpoints.dialled($0, ImportedEndpoints.translated(own)))
+      ImportedEndpoints.dialled(port, at: endpoint, of: export, isTranslated: true).map {
+        IPEndpoint(endpoint.address, port: $0)
       }
     }
   }
