@@ -13,6 +13,8 @@ public struct HostProbes: Equatable, Sendable {
 
   public private(set) var ports: [PortProbe] = []
   public private(set) var requests: [Request] = []
+  /// True if there are more ports or checks than a host asks.
+  public private(set) var isTruncated = false
   private var endpoints: [ExportedEndpoint] = []
   private var checks: [ServiceName: HTTPCheck] = [:]
 
@@ -25,8 +27,7 @@ public struct HostProbes: Equatable, Sendable {
     for slice in rules {
       guard let traffic = view.slices[slice.slice]?.traffic else { continue }
       let own = [slice.gatewayAddress, slice.ipv6Cidr?.embedding(slice.gatewayAddress)]
-      for endpoint in slice.endpoints
-      where ports.count < ProbeResults.limit && traffic.probes(endpoint.service) {
+      for endpoint in slice.endpoints where traffic.probes(endpoint.service) {
         let source = own.compactMap { $0 }.first { $0.family == endpoint.address.family }
         if let source { add(endpoint, from: source, checks[endpoint.service]) }
       }
@@ -39,12 +40,18 @@ public struct HostProbes: Equatable, Sendable {
     let names = endpoint.ports.filter { $0.transport == .tcp }.map {
       IPEndpoint(endpoint.address, port: $0.port)
     }
-    if !names.isEmpty { endpoints.append(endpoint) }
+    guard !names.isEmpty else { return }
+    if ports.count + names.count > ProbeResults.limit { isTruncated = true }
+    guard ports.count < ProbeResults.limit else { return }
+    endpoints.append(endpoint)
     for name in names {
-      if let check, check.port == name.port, requests.count < HTTPCheck.limit {
-        requests.append(Request(service: endpoint.service, endpoint: name, path: check.path))
-      }
       ports.append(PortProbe(name: name, from: source, to: name))
+      guard let check, check.port == name.port else { continue }
+      if requests.count < HTTPCheck.limit {
+        requests.append(Request(service: endpoint.service, endpoint: name, path: check.path))
+      } else {
+        isTruncated = true
+      }
     }
   }
 

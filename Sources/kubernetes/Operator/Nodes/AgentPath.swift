@@ -153,11 +153,6 @@ struct AgentPath: PathPlanner {
   func notes(about slice: ClusterLayout.Slice, in layout: ClusterLayout) -> [(
     text: String, isWarning: Bool
   )] {
-    (hasTables ? tables.truncatedExporters(in: slice.name) : []).map {
-      (
-        "the nodes' access filters have no room for all endpoints of \($0); calls to the rest have no rule",
-        true
-      )
-    }
+    (hasTables ? tables.shortages(in: slice.name) : []).map { ($0, true) }
   }
 }

@@ -170,7 +170,9 @@ public struct NodeNetworkPlanner: Sendable {
       hasOtherDestinations: access.hasOtherDestinations, hasSliceChanges: hasSliceChanges,
       lostNodes: lostNodes, isWriter: isWriter, now: now)
     planPlaces(touched, difference, pass)
+    let saturated = probes.saturated
     probes.update(pass, moved: difference, underlays: places.underlays)
+    if probes.saturated != saturated { statements = findings(plan.view, objects) }
     return actions.sorted { $0.key < $1.key }.flatMap(\.value)
   }
 
@@ -230,7 +232,7 @@ public struct NodeNetworkPlanner: Sendable {
     var out: Set<EventRecorder.Statement> = []
     for slice in layout.slices {
       guard let object = objects[ObjectID(.slices, ObjectKey(name: slice.name))] else { continue }
-      for (text, isWarning) in path.notes(about: slice, in: layout) {
+      for (text, isWarning) in path.notes(about: slice, in: layout) + probes.notes {
         out.insert(
           .init(object, .slices, isWarning: isWarning, reason: "DataPathLimited", note: text))
       }

@@ -7,11 +7,23 @@ internal import Slices
 struct ProbeReports: Sendable {
   /// See `DataPathReport.probes`.
   private(set) var endpoints: [ServiceName: [IPAddress: EndpointProbes]] = [:]
+  /// The nodes and gateways that probe as many ports as they may.
+  private(set) var saturated: Set<String> = []
   /// Keyed by node.
   private var nodes: [String: ProbeResults] = [:]
   /// The results of the ready gateways that do the work of nodes. Each probes all endpoints.
   private var gateways: [String: ProbeResults] = [:]
   private var lost: [String: Set<IPAddress>] = [:]
+
+  /// Says that some ports may have no probes, for people.
+  var notes: [(text: String, isWarning: Bool)] {
+    saturated.sorted().prefix(1).map {
+      (
+        "\($0) probes \(ProbeResults.limit) ports, and no further ones; name less important services in traffic.skipProbes",
+        true
+      )
+    }
+  }
 
   /// - Parameters:
   ///   - moved: the endpoints that nodes have gained and lost.
@@ -25,6 +37,11 @@ struct ProbeReports: Sendable {
     for key in pass.changed.keys(of: .nodeNetworks, or: pass.objects[.nodeNetworks]?.keys ?? []) {
       let network = pass.objects.get(K8s.NodeNetwork.self, key)
       let results = network?.acknowledgement.probes.map { ProbeResults(json: $0) }
+      if results?.outcomes.count ?? 0 >= ProbeResults.limit {
+        saturated.insert(key.name)
+      } else {
+        saturated.remove(key.name)
+      }
       let (ofNode, ofGateway) = (
         network?.gateway == nil ? results : nil, network?.gateway?.isReady == true ? results : nil
       )

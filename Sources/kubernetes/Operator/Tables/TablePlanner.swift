@@ -30,6 +30,9 @@ struct TablePlanner: Sendable {
     /// The services that have a door in it, each with its targets if it is closed; and the sum of those.
     var doors: [ServiceName: Int] = [:]
     var closedSize = 0
+    /// The services whose fallbacks, and those whose closed door, found no room.
+    var lackingFallbacks: Set<ServiceName> = []
+    var lackingDoors: Set<ServiceName> = []
   }
 
   /// The most endpoints in one list of a diversion.
@@ -58,7 +61,24 @@ struct TablePlanner: Sendable {
 
   func revision(of slice: String) -> String? { tables[slice]?.shards.revision }
   func rulesName(of slice: String) -> String? { tables[slice]?.rules?.name }
-  func truncatedExporters(in slice: String) -> [String] { tables[slice]?.remotes.truncated ?? [] }
+  /// Returns what a slice's table has no room for, for people.
+  func shortages(in slice: String) -> [String] {
+    guard let table = tables[slice] else { return [] }
+    var out = table.remotes.truncated.map {
+      "the nodes' access filters have no room for all endpoints of \($0); calls to the rest have no rule"
+    }
+    if let first = table.lackingFallbacks.min() {
+      out.append(
+        "nodes keep \(Self.fallbackLimit) endpoints for failover; for further services, such as \(first), they wait for the peer"
+      )
+    }
+    if let first = table.lackingDoors.min() {
+      out.append(
+        "nodes refuse outside clients at \(Self.closedLimit) ports of endpoints; at further Services, such as \(first), they time out"
+      )
+    }
+    return out
+  }
 
   /// Updates all but the routes, and returns true if every node has to be planned.
   ///
@@ -161,6 +181,11 @@ struct TablePlanner: Sendable {
       services.formUnion((slice?.services.map(\.service) ?? []) + table.fallbackSizes.keys)
       services.formUnion(table.doors.keys)
     }
+    // Another service may have made room. A few are tried, so that a pass stays proportional to its changes.
+    if !services.isEmpty {
+      let lacking = table.lackingFallbacks.union(table.lackingDoors)
+      services.formUnion(isWhole || isToggled ? Array(lacking) : Array(lacking.sorted().prefix(16)))
+    }
     for service in services.sorted() {
       let isServed = !keeps && pass.layout.namespaces[service.namespace] == name
       Self.set(isServed ? pass.services.doors[service] : nil, of: service, in: &table)
@@ -175,7 +200,11 @@ struct TablePlanner: Sendable {
       }
       table.fallbackSize -= table.fallbackSizes.removeValue(forKey: service) ?? 0
       let size = own.reduce(0) { $0 + $1.endpoints.count }
-      if table.fallbackSize + size > Self.fallbackLimit { own = [] }
+      table.lackingFallbacks.remove(service)
+      if table.fallbackSize + size > Self.fallbackLimit {
+        table.lackingFallbacks.insert(service)
+        own = []
+      }
       if !own.isEmpty {
         table.fallbackSizes[service] = size
         table.fallbackSize += size
@@ -187,7 +216,9 @@ struct TablePlanner: Sendable {
   private static func set(_ door: NodeDoor?, of service: ServiceName, in table: inout Table) {
     table.closedSize -= table.doors.removeValue(forKey: service) ?? 0
     let size = door?.isOpen == false ? door?.targets.count ?? 0 : 0
+    table.lackingDoors.remove(service)
     guard let door, table.closedSize + size <= closedLimit else {
+      if door != nil { table.lackingDoors.insert(service) }
       return table.shards.set([], for: .door(service))
     }
     table.doors[service] = size

@@ -73,7 +73,11 @@ final class HostProber: Sendable {
   func follow(_ wanted: HostProbes) -> [ServiceName: [IPAddress: EndpointProbes]] {
     state.withLock { state in
       guard state.onChange != nil, state.wanted != wanted else { return state.report }
-      state.wanted = wanted
+      if !exchange(&state.wanted, with: wanted).isTruncated, wanted.isTruncated {
+        logger.warning(
+          "some exported ports get no probe or no HTTP check; name less important services in traffic.skipProbes",
+          metadata: ["ports": "\(ProbeResults.limit)", "checks": "\(HTTPCheck.limit)"])
+      }
       do throws(SystemError) {
         try state.ports.expect(wanted.ports)
         state.problem = nil
