@@ -93,6 +93,20 @@ import Testing
     #expect(try loss(["traffic": policies]) == [])
     try export("shop", "web", from: "c", health: .failing)
     #expect(try loss(["traffic": policies]) == ["shop/web ends in [] for [ab]"])
+    // They may still carry the traffic, so their loss counts too.
+    try export("shop", "web", from: "b", health: .failing)
+    let local: Value = ["policies": [["services": ["shop/web"], "order": ["local"]]]]
+    #expect(try loss(["traffic": local]) == ["shop/web ends in [] for [a]"])
+  }
+
+  @Test mutating func theDefaultsOfInstallCountOnlyWhereADoorIsInUse() throws {
+    try world.apply(manifest(["traffic": ["followReplicas": true, "frontDoor": true]]))
+    let plan = try SlicePlan(applying: manifest([:]), to: world.table)
+    #expect(TrafficLoss.of(["blue"], by: plan.writes, in: world.table).isEmpty)
+    var export = try #require(world.view.slices["blue"]?.exports.first { $0.cluster == "b" })
+    export.outside = .frontDoor
+    world.set("slice/blue/export/b/shop/web", export.value, in: .slice("blue"))
+    #expect(loss(plan) == ["shop/web ends in [] for [b]"])
   }
 
   @Test mutating func accessRulesCutWhatTheyStopAllowing() throws {

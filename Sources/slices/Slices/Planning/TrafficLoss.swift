@@ -108,7 +108,10 @@ private struct SliceComparison {
       || !Set(old.dns.suffixes).isSubset(of: new.dns.suffixes)
   }
 
-  private var isSteeredAnew: Bool { old.traffic != new.traffic || old.dns.policy != new.dns.policy }
+  /// The other fields of `traffic` end nothing by themselves. `install` sets some, which a user's manifest may lack.
+  private var isSteeredAnew: Bool {
+    old.traffic.policies != new.traffic.policies || old.dns.policy != new.dns.policy
+  }
 
   private var isIsolatedMore: Bool {
     let (before, after) = (old.isolation, new.isolation)
@@ -128,6 +131,9 @@ private struct SliceComparison {
       let ends = next?.export(of: export.cluster) == nil
       exporters.append(
         .init(cluster: export.cluster, readyEndpoints: export.podCount { $0.ready }, ends: ends))
+      if export.outside == .frontDoor, old.traffic.allowsFrontDoors, !new.traffic.allowsFrontDoors {
+        clients.insert(export.cluster)
+      }
       let reached = oldPaths[export.cluster, default: []].union([export.cluster])
       if ends || isWhole || cut.contains(export.cluster) {
         clients.formUnion(reached)
@@ -140,7 +146,7 @@ private struct SliceComparison {
     }
     if isSteeredAnew, let next {
       for cluster in callers.subtracting(clients)
-      where !isServed(cluster, by: next, in: new) && isServed(cluster, by: service, in: old) {
+      where quality(for: cluster, of: next, in: new) < quality(for: cluster, of: service, in: old) {
         clients.insert(cluster)
       }
     }
@@ -176,10 +182,10 @@ private struct SliceComparison {
     return out
   }
 
-  /// Whether the slice's traffic policies give a cluster's clients any endpoint that does not fail its probes.
-  private mutating func isServed(
-    _ cluster: String, by service: ServiceImport, in slice: SliceView
-  ) -> Bool {
+  /// Returns 0 if the slice's traffic policies give a cluster's clients no endpoint, 1 if only failing ones, or else 2.
+  private mutating func quality(for cluster: String, of service: ServiceImport, in slice: SliceView)
+    -> Int
+  {
     let near = neighbourhoods[cluster] ?? clusters.neighbourhood(of: cluster)
     neighbourhoods[cluster] = near
     var reachability = Reachability(local: cluster, reachable: oldPaths[cluster] ?? [])
@@ -187,6 +193,6 @@ private struct SliceComparison {
     // On Kubernetes, a cluster's own clients do not take the way of its probes.
     reachability.heedsOwnProbes = false
     let selection = EndpointSelection(service, in: slice, reachability: reachability)
-    return !selection.shares.isEmpty && selection.tolerated < .failing
+    return selection.shares.isEmpty ? 0 : selection.tolerated == .failing ? 1 : 2
   }
 }

@@ -50,11 +50,11 @@ public struct EndpointSelection: Hashable, Sendable {
       ?? TrafficPolicy(listsAll ? .all : slice.dns.policy, affinity: affinity)
     // An unreachable cluster cannot replace a demoted one.
     let demoted = keptLast ? [] : usable.intersection(reachability.demoted)
-    // A probe can be wrong, so it removes no endpoint. But a terminating Pod that answers is the better bet, as it
-    // would serve without Starling too.
-    for healths in [[.answering, .recovering], [.failing]] as [[EndpointHealth]]
-    where shares.isEmpty && !usable.isEmpty {
-      select(healths, among: usable, last: demoted, service, policy, reachability)
+    // A probe can be wrong, so it removes no endpoint.
+    for health in EndpointHealth.allCases {
+      tolerated = health
+      select(among: usable, last: demoted, service, policy, reachability)
+      if !shares.isEmpty || usable.isEmpty { break }
     }
     for index in shares.indices where tolerated > .answering {
       shares[index].reason +=
@@ -63,14 +63,13 @@ public struct EndpointSelection: Hashable, Sendable {
   }
 
   private mutating func select(
-    _ healths: [EndpointHealth], among usable: Set<String>, last demoted: Set<String>,
-    _ service: ServiceImport,
+    among usable: Set<String>, last demoted: Set<String>, _ service: ServiceImport,
     _ policy: TrafficPolicy, _ reachability: Reachability
   ) {
-    select(healths, among: usable.subtracting(demoted), service, policy, reachability)
+    select(among: usable.subtracting(demoted), service, policy, reachability)
     guard !demoted.isEmpty else { return }
     if shares.isEmpty {
-      select(healths, among: usable, service, policy, reachability)
+      select(among: usable, service, policy, reachability)
       for index in shares.indices where demoted.contains(shares[index].cluster) {
         shares[index].reason += ", last resort: \(Self.unheard)"
       }
@@ -82,15 +81,12 @@ public struct EndpointSelection: Hashable, Sendable {
   private static let unheard = "its peers are not heard"
 
   private mutating func select(
-    _ healths: [EndpointHealth], among usable: Set<String>, _ service: ServiceImport,
-    _ policy: TrafficPolicy,
+    among usable: Set<String>, _ service: ServiceImport, _ policy: TrafficPolicy,
     _ reachability: Reachability
   ) {
     let capacities = reachability.capacities[service.service] ?? [:]
     // Terminating endpoints serve only while no cluster has others, as in KEP-1669.
-    let attempts = [false, true].flatMap { takes in healths.map { (takes, $0) } }
-    for (takesTerminating, health) in attempts where shares.isEmpty {
-      tolerated = health
+    for takesTerminating in [false, true] where shares.isEmpty {
       let pools = service.exports.map { export in
         let worst = worstHealth(in: export.cluster)
         let ready = export.podCount {
