@@ -86,7 +86,14 @@ public struct EndpointSelection: Hashable, Sendable {
   ) {
     let capacities = reachability.capacities[service.service] ?? [:]
     // Terminating endpoints serve only while no cluster has others, as in KEP-1669.
-    for takesTerminating in [false, true] where shares.isEmpty {
+    var attempts = [(false, tolerated), (true, tolerated)]
+    // A recovering endpoint comes before them. A failing one does not: such a Pod would serve without Starling too.
+    let hasTerminating = service.exports.contains {
+      usable.contains($0.cluster) && $0.endpoints.contains { $0.ready && $0.isTerminating }
+    }
+    if tolerated == .answering, hasTerminating { attempts.insert((false, .recovering), at: 1) }
+    for (takesTerminating, health) in attempts where shares.isEmpty {
+      tolerated = health
       let pools = service.exports.map { export in
         let worst = worstHealth(in: export.cluster)
         let ready = export.podCount {
