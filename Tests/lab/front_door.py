@@ -76,8 +76,9 @@ def wait_until_borrowed(site: twins.Site) -> None:
 def _traefik(cluster: Cluster, site: twins.Site) -> Iterator[str]:
     """Runs Traefik with its defaults, in a namespace outside of the slice. Yields the address of its load balancer."""
     node, home = cluster.control_plane, twins.Site(site.context, f"{site.namespace}-ingress")
-    node.file("/opt/traefik").mkdir(parents=True, exist_ok=True)
-    shutil.copy(programs.conda("traefik", [TRAEFIK]) / "traefik", node.file("/opt/traefik"))
+    if not node.file("/opt/traefik").exists():
+        node.file("/opt/traefik").mkdir(parents=True)
+        shutil.copy(programs.conda("traefik", [TRAEFIK]) / "traefik", node.file("/opt/traefik"))
     rights = [{"apiGroups": ["", "discovery.k8s.io", "networking.k8s.io"], "resources": ["*"],
                "verbs": ["get", "list", "watch"]}]
     role = [manifest("rbac.authorization.k8s.io/v1", "ClusterRole", {"name": home.namespace}, rules=rights),

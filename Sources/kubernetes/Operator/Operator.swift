@@ -261,11 +261,15 @@ public struct Operator: Sendable {
     services.hasCurrentNodes =
       !nodes.hasOlderAgents && objects.isServed(.nodeTables)
       && home?.annotations[ObjectNames.nodeCopies] == nil
-    spreads.giveNotice(of: leadership.mayWrite ? plan.scaleOrders : [], objects, now: now.instant)
-    services.departing = spreads.departures.services
+    spreads.giveNotice(
+      of: plan.scaleOrders, objects, mayWrite: leadership.mayWrite, now: now.instant)
+    services.departing = spreads.departures.services(now: now.instant)
     let imports = services.plan(
       objects, plan.viewOfClients, reachability: plan.reachability,
       refusals: plan.refusals.compactMapValues(\.first?.reason), now: now.wall)
+    spreads.departures.confirm(now: now.instant) { [services] in
+      !services.changedEndpointSlices(of: [$0]).isEmpty
+    }
     let networks = nodes.plan(
       plan, objects, changed: changed, services: services, outdated: facts.consenting,
       lostNodes: gateways.lostNodes(now: now.instant), now: now.instant)

@@ -237,12 +237,13 @@ struct BorrowedEndpoints {
     // A Pod exits before its kubelet reports that, so the slice's clients have to leave it while it terminates.
     let givesWay = ready.isEmpty && !canDivert && !input.own.isReachedFromOutside
     let isListed = own.isEmpty || sharesLoad || givesWay
-    let reserve: Listing = !ready.isEmpty && allowsReserve ? .reserve : .withheld
-    let spare = input.isDeparting && sharesLoad ? .ready : reserve
+    let spare: Listing = !ready.isEmpty && allowsReserve ? .reserve : .withheld
     for target in selected { add(target, index, as: isListed ? .ready : spare) }
     if !own.isEmpty {
-      for target in targets(of: selection(among: exports, own: []), among: exports, port) {
-        add(target, index, as: spare)
+      let next = selection(among: exports, own: [])
+      let takesOver = input.isDeparting && sharesLoad && next.tolerated < .failing && !next.keptLast
+      for target in targets(of: next, among: exports, port) {
+        add(target, index, as: takesOver ? .ready : spare)
       }
     } else if !selected.isEmpty, input.own.isReachedFromOutside,
       !sharesLoad || input.own.object.spec["externalTrafficPolicy"] == "Local"

@@ -10,7 +10,7 @@ struct SpreadPlanner: Sendable {
 
   let cluster: String
   private(set) var lacksRole = false
-  private(set) var departures = Departures()
+  var departures = Departures()
   private var reader = WorkloadReader()
   private var isWatching = false
 
@@ -41,16 +41,16 @@ struct SpreadPlanner: Sendable {
   }
 
   /// Updates `departures`.
-  ///
-  /// - Parameter orders: none unless this peer writes, because a notice counts from when it is written.
-  mutating func giveNotice(of orders: [ScaleOrder], _ objects: ClusterObjects, now: Instant) {
+  mutating func giveNotice(
+    of orders: [ScaleOrder], _ objects: ClusterObjects, mayWrite: Bool, now: Instant
+  ) {
     var emptied: [DeploymentName: Set<ServiceName>] = [:]
     for order in orders where order.count == 0 {
       let deployment = objects[ObjectID(.workloads, Self.key(order.deployment))]
       let doors = deployment.map { reader.doors(of: K8s.Deployment($0)) } ?? []
       if !doors.isEmpty { emptied[order.deployment] = doors }
     }
-    departures.update(emptied, now: now)
+    departures.update(emptied, mayWrite: mayWrite, now: now)
   }
 
   /// Each request names the version that its count was computed from, so a stale view changes nothing.

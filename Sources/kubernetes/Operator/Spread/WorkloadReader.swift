@@ -51,7 +51,9 @@ struct WorkloadReader: Sendable {
 
   private struct Entrance: Sendable {
     var selector: [String: String]
+    /// Whether a door serves all of its outside clients.
     var hasDoor: Bool
+    var wantsDoor: Bool
     var isDirect: Bool
   }
 
@@ -86,7 +88,7 @@ struct WorkloadReader: Sendable {
           guard let reach = service.outsideReach, service.hasSelector else { return nil }
           return Entrance(
             selector: service.object.spec["selector"]?.texts ?? [:], hasDoor: reach == .frontDoor,
-            isDirect: service.hasDirectBalancer)
+            wantsDoor: service.wantsFrontDoor, isDirect: service.hasDirectBalancer)
         }
       if entrances[id.key.namespace]?.isEmpty == true { entrances[id.key.namespace] = nil }
     }
@@ -108,7 +110,7 @@ struct WorkloadReader: Sendable {
 
   /// Returns the Services of a Deployment's Pods that ask for a front door.
   func doors(of deployment: K8s.Deployment) -> Set<ServiceName> {
-    let names = entrances(of: deployment).filter(\.value.hasDoor).keys
+    let names = entrances(of: deployment).filter(\.value.wantsDoor).keys
     return Set(names.map { ServiceName(namespace: deployment.namespace, name: $0) })
   }
 
