@@ -70,7 +70,7 @@ import Testing
 
   @Test(arguments: [
     ("affinity", "local", 0), ("affinity", "Local", 1), ("aliases", "a,b", 0),
-    ("aliases", "a, b", 1),
+    ("aliases", "a, b", 1), ("front-door", "true", 1),
   ])
   mutating func anIgnoredAnnotationIsReported(name: String, value: String, count: Int) {
     world.put(.serviceExports, annotations: ["starling.dev/\(name)": value])

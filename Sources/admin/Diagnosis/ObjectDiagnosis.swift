@@ -73,6 +73,9 @@ public struct ObjectDiagnosis: Sendable {
         "\(ObjectNames.affinity) is \"\(value.printable(limit: 64))\"; expected local, remote or none"
       )
     }
+    if annotations[ObjectNames.frontDoor] != nil {
+      out.append("\(ObjectNames.frontDoor) belongs on the Service, not on its ServiceExport")
+    }
     let aliases = (annotations[ObjectNames.aliases] ?? "").split(separator: ",").map(String.init)
     if let wrong = aliases.first(where: { !NameRules.isDomain($0) }) {
       out.append("the alias \"\(wrong.printable(limit: 64))\" is not a DNS name")

@@ -29,7 +29,7 @@ public struct ClusterServices: Sendable {
     /// The ExternalName Service of `dns.clusterLocal`.
     case alias
     case standIn
-    /// A user's Service, with its annotation `starling.dev/span`.
+    /// A user's Service, with its annotation `starling.dev/span`. A front door implies `true`.
     case own(isExported: Bool, span: String?)
   }
 
@@ -55,7 +55,9 @@ public struct ClusterServices: Sendable {
       }
       let holder = objects.get(K8s.Service.self, key).map { service -> Holder in
         if ObjectDiffer.isOurs(service.object) { return service.isExternalName ? .alias : .standIn }
-        return .own(isExported: has(.serviceExports), span: service.annotations[Self.spanKey])
+        let door = service.annotations[ObjectNames.frontDoor] == "true" ? "true" : nil
+        return .own(
+          isExported: has(.serviceExports), span: service.annotations[Self.spanKey] ?? door)
       }
       let namespace = objects[ObjectID(.namespaces, ObjectKey(name: name.namespace))]
       var entry = Entry(

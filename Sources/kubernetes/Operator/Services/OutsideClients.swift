@@ -9,7 +9,7 @@ enum OutsideClients {
       service.needsOwnPods ?? (service.wantsFrontDoor ? "Its front door is closed" : nil)
     let advice =
       cure.map { "\($0). Run a Pod of it here, or send those clients to another cluster" }
-      ?? "Annotate it with \(ObjectNames.frontDoor)=true, or run a Pod of it here"
+      ?? "Run a Pod of it here, or open its front door in this cluster: kubectl -n \(service.namespace) annotate service \(service.name) \(ObjectNames.frontDoor)=true"
     return EventRecorder.Statement(
       service.object, .services, isWarning: true, reason: "OutsideClientsUnserved",
       note: "only other clusters serve this Service, and the clients of its load balancer, node "
@@ -60,7 +60,8 @@ extension K8s.Service {
   var needsOwnPods: String? {
     if hasDirectBalancer { return "Its cloud sends them straight to Pods" }
     return object.spec["externalTrafficPolicy"] == "Local"
-      ? "With externalTrafficPolicy: Local they get only the Pods of the node that they reach" : nil
+      ? "With externalTrafficPolicy: Local, unlike Cluster, they get only the Pods of the node that they reach"
+      : nil
   }
 
   /// See `ServiceExport.outside`.

@@ -14,9 +14,11 @@ extension ServiceExport {
 
   /// Says so, for people.
   public var strandingWarning: String {
-    let cure = outside == .local ? "a front door" : "traffic.frontDoor"
+    let cure =
+      outside == .local
+      ? "a front door that reaches them: see docs/front-door.md" : "traffic.frontDoor"
     return
-      "the outside clients of \(service) in \(cluster) stay on its Pods there, and are refused "
-      + "when those have gone; they need \(cure)"
+      "the outside clients of \(service) in \(cluster) get only its Pods there, and are refused "
+      + "without those; they need \(cure)"
   }
 }
