@@ -77,6 +77,12 @@ import Testing
     #expect(findings([]).map(\.code) == Array(repeating: "AnnotationIgnored", count: count))
   }
 
+  @Test mutating func aFrontDoorSpansWithoutAnExport() {
+    world.put(.services, annotations: [ObjectNames.frontDoor: "true"])
+    let entry = ClusterServices(world.objects).entry(ClusterWorld.web)
+    #expect(entry.holder == .own(isExported: false, span: "true"))
+  }
+
   @Test(arguments: [false, true]) mutating func explainChecksTheImportsAddress(isMissing: Bool) {
     var imported = world.put(.serviceImports)
     imported.json["spec"] = ["type": "ClusterSetIP", "ips": isMissing ? [] : ["10.96.0.7"]]

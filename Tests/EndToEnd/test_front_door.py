@@ -49,5 +49,9 @@ def test_the_annotation_turns_a_refusal_into_an_answer(lab, with_starling, names
         here.kubectl("annotate", "service/web", f"{ANNOTATION}=true")
         customer.wait_for("us")
         outsider_gets("web-")
+        del changed["spec"]["traffic"]
+        closing = subprocess.run([binaries() / "starling", "apply", "-f", "-"], input=json.dumps(changed),
+                                 capture_output=True, text=True)
+        assert "needs a confirmation" in closing.stderr and f"{namespace}/web" in closing.stdout
         here.kubectl("patch", "service/web", "-p", '{"spec": {"loadBalancerSourceRanges": ["203.0.113.0/24"]}}')
         customer.wait_for("TimeoutError", count=1)

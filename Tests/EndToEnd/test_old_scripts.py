@@ -148,6 +148,13 @@ def test_one_variable_lets_changes_pass_without_a_terminal(loopback, monkeypatch
         assert (refused.returncode, "STARLING_UNATTENDED" in refused.stderr) == (2, False), refused
 
 
+def test_a_manifest_without_the_newer_defaults_of_install_needs_no_confirmation(loopback):
+    eu, _ = first_peer(loopback)
+    eu.cli("token", "create", "--cluster", "us-1")
+    eu.cli("apply", "-f", "-", stdin=BLUE + "  traffic: {followReplicas: true, frontDoor: true}\n")
+    assert "1 deleted" in eu.cli("apply", "-f", "-", stdin=BLUE)
+
+
 def test_explain_on_the_host_of_the_exporter():
     with contextlib.closing(clusters.Lab()) as lab:
         lab.cli("init", "--name", "prod", "--no-passphrase")

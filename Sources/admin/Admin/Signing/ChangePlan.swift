@@ -63,8 +63,10 @@ public struct ChangePlan: Hashable, Sendable {
     return existing.flatMap(\.changes).contains { change in
       let section = change.path.split(separator: "/").dropFirst(2).first
       if section == "traffic" {
+        // `install` allows front doors, and a script for an earlier release applies a manifest without them.
+        let isInUse = trafficLoss.contains { $0.total > 0 }
         return change.fields.contains {
-          $0.field.hasPrefix("policies") || ($0.field == "frontDoor" && $0.old == "true")
+          $0.field.hasPrefix("policies") || ($0.field == "frontDoor" && isInUse)
         }
       }
       if ["isolation", "exports", "access", "spread"].contains(section) { return true }
