@@ -78,8 +78,8 @@ import Testing
   }
 
   @Test mutating func aFrontDoorSpansWithoutAnExport() {
-    world.put(.services, annotations: [ObjectNames.frontDoor: "true"])
-    let entry = ClusterServices(world.objects).entry(ClusterWorld.web)
+    world.put(.services, "door", annotations: [ObjectNames.frontDoor: "true"])
+    let entry = ClusterServices(world.objects).entry(ServiceName(namespace: "shop", name: "door"))
     #expect(entry.holder == .own(isExported: false, span: "true"))
   }
 
