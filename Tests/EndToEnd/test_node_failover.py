@@ -37,6 +37,13 @@ class Failover(Case):
             f"{self.family.table} daddr {self.cluster_ip} meta l4proto {{ tcp, udp }} th dport 80 "
             f"dnat to {self.at(address)}; }}; }}")])
 
+    def answers_a_ping(self, node):
+        def answers():
+            counters = json.loads(node.inside("nstat", "-asjz", "IcmpOutEchoReps", "Icmp6OutEchoReplies"))
+            return sum(counters["kernel"].values())
+        before = answers()
+        clusters.eventually(lambda: answers() > before, 30, "the node answers its gateway", 0.1)
+
     def test_a_node_leaves_a_silent_cluster_while_kube_proxy_keeps_to_it(self):
         family = self.family
         a, b, both = self.sides("service")
@@ -80,6 +87,9 @@ class Failover(Case):
         b.start()
         self.reaches(client, self.cluster_ip, "lost")
         self.reaches(client, family.at("b", 78), "left")
+        # A gateway misses only a node that it has heard, and a call can pass before its next ping.
+        for each in b.nodes:
+            self.answers_a_ping(each)
         b.nodes[0].host.ip("link set eth0 down")
 
         def connect(seconds):
