@@ -3,6 +3,7 @@ import Inspection
 
 struct Access: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "access",
     abstract: "Show the connections that access rules allow and refuse.",
     discussion: """
       Asks the members of this cluster's slices. With `access.mode: DryRun` it lists the connections that would \

@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Admit: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "admit",
     abstract: "Admit a cluster's peer by its key.",
     discussion: """
       This is how the first cluster joins, since no other peer can admit it. It works for every \

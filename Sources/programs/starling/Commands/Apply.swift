@@ -4,6 +4,7 @@ import Slices
 
 struct Apply: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "apply",
     abstract: "Apply slice manifests.",
     discussion: """
       Reads the current state from the peer, shows the plan, signs one changeset and sends it to \

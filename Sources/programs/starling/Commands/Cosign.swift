@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Cosign: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "cosign",
     abstract: "Add your root signature to a signed changeset.",
     discussion: """
       Shows the whole change, read from the signed bytes, before it asks. Without a terminal it \

@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Delete: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "delete",
     abstract: "Delete a slice, or remove a cluster.",
     discussion: """
       A slice that still has namespaces, or a cluster that is still a member of slices, is refused \

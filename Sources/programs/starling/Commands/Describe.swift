@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Describe: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "describe",
     abstract: "Show details of one slice, cluster, service, spread, tunnel or grant.",
     discussion: """
       Example:

@@ -4,6 +4,7 @@ import Inspection
 
 struct Doctor: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "doctor",
     abstract: "Find problems in all clusters, and print how to cure them.",
     discussion: """
       Every peer examines its host or cluster, and probes the others. The exit status is 1 after an \
@@ -49,6 +50,7 @@ struct TrafficOptions: ParsableArguments {
 
 struct Verify: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "verify",
     abstract: "Test DNS, TCP, UDP, packet sizes and policies between all pairs of clusters.",
     discussion: """
       With two or more contexts the command starts Pods with your rights, and removes them afterwards. \
@@ -66,6 +68,7 @@ struct Verify: AsyncParsableCommand {
 
 struct Benchmark: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "benchmark",
     abstract: "Measure latency or throughput between clusters.",
     discussion: """
       The result is the median round. A throughput test competes with your traffic.
@@ -103,6 +106,7 @@ struct Benchmark: AsyncParsableCommand {
 
 struct Probe: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "probe",
     abstract: "Send or answer test packets on this host; other commands run it in Pods.",
     discussion: """
       The server answers any client, so stop it after the test.
@@ -122,6 +126,7 @@ extension ProbeKind: ExpressibleByArgument {}
 
 struct Gather: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "gather",
     abstract: "Write an archive for support, without keys or tokens.",
     discussion: """
       It has the findings of all peers, the state of the asked peer, and the logs of its host or cluster.
@@ -143,6 +148,7 @@ struct Gather: AsyncParsableCommand {
 
 struct Dashboard: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "dashboard",
     abstract: "Serve a read-only web page about the ClusterSet on this machine.",
     discussion: """
       The command prints an address with a secret in it. Your key stays in this process.
@@ -159,6 +165,7 @@ struct Dashboard: AsyncParsableCommand {
 
 struct Top: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "top",
     abstract: "Show the services with the most traffic between clusters.",
     discussion: """
       Example:

@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Diff: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "diff",
     abstract: "Compare manifests with the current state, line by line.",
     discussion: """
       Exit status 0: no difference; \(ExitStatus.differs.rawValue): differences found.

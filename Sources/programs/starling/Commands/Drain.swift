@@ -4,6 +4,7 @@ import Slices
 
 struct Drain: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "drain",
     abstract: "Stop sending new connections to a cluster.",
     discussion: """
       Every cluster stops resolving and load-balancing to its exports, in ten steps. Established connections \
@@ -33,6 +34,7 @@ struct Drain: AsyncParsableCommand {
 
 struct Undrain: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "undrain",
     abstract: "Send connections to a drained cluster again.",
     discussion: """
       Example:

@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Edit: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "edit",
     abstract: "Edit a slice in your editor ($VISUAL, $EDITOR, or vi).",
     discussion: """
       If the text has errors, the command writes them into the file and opens the editor again. If \

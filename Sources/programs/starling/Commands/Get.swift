@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Get: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "get",
     abstract: "List objects as a peer sees them.",
     discussion: """
       Kinds: \(Listing.Kind.allCases.map(\.rawValue).joined(separator: ", ")); the singular works too \

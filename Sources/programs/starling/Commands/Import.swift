@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Import: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "import",
     abstract: "Convert another system's configuration into manifests.",
     subcommands: [KubeSlice.self, Submariner.self, Cilium.self])
 
@@ -13,6 +14,7 @@ struct Import: AsyncParsableCommand {
 
   struct Submariner: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "submariner",
       abstract: "Convert the clusters of a Submariner broker into a slice.",
       discussion: """
         ServiceExports stay as they are. Differences go to standard error. Nothing is sent.
@@ -36,6 +38,7 @@ struct Import: AsyncParsableCommand {
 
   struct Cilium: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "cilium",
       abstract: "Convert Cilium's global Services into ServiceExports.",
       discussion: """
         Run it for each cluster. Differences go to standard error. Nothing is sent.

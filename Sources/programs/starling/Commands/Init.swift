@@ -4,6 +4,7 @@ import Base
 
 struct Init: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "init",
     abstract: "Create a ClusterSet: its root key, its next root key and its genesis.",
     discussion: """
       The genesis names the ClusterSet and its root keys; its hash is the ClusterSet's identity. \

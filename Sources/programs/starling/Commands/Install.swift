@@ -6,6 +6,7 @@ import Slices
 
 struct Install: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "install",
     abstract: "Set up Starling in Kubernetes clusters, and connect them.",
     discussion: """
       Checks all clusters, applies Starling's objects, and detects addresses and DNS. It creates a ClusterSet, \
@@ -123,6 +124,7 @@ struct Install: AsyncParsableCommand {
 
 struct Uninstall: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "uninstall",
     abstract: "Remove Starling from a Kubernetes cluster.",
     discussion: """
       Removes the cluster from its slices and the ClusterSet, and restores its DNS, nodes and namespaces. If \

@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Join: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "join",
     abstract: "Join the local peer to a ClusterSet with a token.",
     discussion: """
       Run it on the peer's machine: it uses the peer's Unix socket. The peer creates its own key, \

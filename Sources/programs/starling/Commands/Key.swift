@@ -4,11 +4,13 @@ import Base
 
 struct Key: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "key",
     abstract: "Create a key, or print its public half.",
     subcommands: [New.self, Show.self])
 
   struct New: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "new",
       abstract: "Create a key. The private half never leaves this machine.",
       discussion: """
         The file is encrypted with a passphrase (Argon2id). The command prints the public half: \
@@ -38,6 +40,7 @@ struct Key: AsyncParsableCommand {
 
   struct Show: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "show",
       abstract: "Print the public half of a key. It needs no passphrase.",
       discussion: """
         Example:

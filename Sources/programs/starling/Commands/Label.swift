@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Label: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "label",
     abstract: "Set labels of a cluster.",
     discussion: """
       Traffic policies read the labels `zone` and `region`. An empty value removes a label.

@@ -5,6 +5,7 @@ import Inspection
 
 struct Status: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "status",
     abstract: "Show the peer's status.",
     discussion: """
       Example:
@@ -37,6 +38,7 @@ struct Status: AsyncParsableCommand {
 
 struct Members: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "members",
     abstract: "List the peers of all clusters, with their state and distance.",
     discussion: """
       Example:
@@ -57,6 +59,7 @@ struct Members: AsyncParsableCommand {
 
 struct Conflicts: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "conflicts",
     abstract: "List conflicting edits, addresses and tokens.",
     discussion: """
       The newest of several concurrent edits is in force. The others are listed until the next write.
@@ -79,6 +82,7 @@ struct Conflicts: AsyncParsableCommand {
 
 struct Explain: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "explain",
     abstract: "Explain why a name, a slice, a tunnel or a spread works or fails.",
     discussion: """
       Checks each step from the signed change to the packet. For a failed step it prints what to do. \
@@ -114,6 +118,7 @@ struct Explain: AsyncParsableCommand {
 
 struct Log: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "log",
     abstract: "List changes: who changed what, and when.",
     discussion: """
       The command fetches the signed bytes of each change and verifies them on this machine.

@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Plan: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "plan",
     abstract: "Show what `apply` would change. Nothing is signed or sent.",
     discussion: """
       Example:

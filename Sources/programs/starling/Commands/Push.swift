@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Push: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "push",
     abstract: "Send signed changesets to a peer.",
     discussion: """
       It needs no key, because the files contain the signatures. Pushing a file again is safe.

@@ -4,6 +4,7 @@ import InstallerIO
 
 struct Repair: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "repair",
     abstract: "Find and mend faults of the installation in a Kubernetes cluster.",
     discussion: """
       Creates missing objects from the stored settings, restores rights and selectors, starts workloads that \

@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Replace: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "replace",
     abstract: "Replace a cluster's peers by a new one.",
     discussion: """
       For a cluster that was rebuilt, a lost disk, or a disk that was copied. The command removes \

@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Revoke: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "revoke",
     abstract: "Revoke a key's grants.",
     discussion: """
       Lists the changes that the key signed and asks which to keep. All others, and all that it \

@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Rollback: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "rollback",
     abstract: "Take back the last change of a slice, also its deletion.",
     discussion: """
       Shows the plan and signs the previous version as a new change, so a second rollback takes \

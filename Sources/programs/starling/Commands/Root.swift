@@ -5,10 +5,12 @@ import Base
 
 struct Root: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "root",
     abstract: "Replace the root keys.", subcommands: [Rotate.self])
 
   struct Rotate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "rotate",
       abstract: "Replace the root keys with the next root keys, and create new next root keys.",
       discussion: """
         Use it after the theft of a root key, or as an exercise. Bring the next root key, which \

@@ -4,6 +4,7 @@ import Base
 
 struct Backup: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "backup",
     abstract: "Back up the store of a running peer.",
     discussion: """
       The file contains every signed changeset and no private keys.
@@ -26,6 +27,7 @@ struct Backup: AsyncParsableCommand {
 
 struct Restore: ParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "restore",
     abstract: "Restore a backup. Stop the daemon first.",
     discussion: """
       Before it writes again, the restored peer receives its own changes that are newer than the \
@@ -61,7 +63,8 @@ struct ContextCommand: AsyncParsableCommand {
     subcommands: [Show.self, Set.self, Pin.self, Restore.self], defaultSubcommand: Show.self)
 
   struct Show: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Print the context file.")
+    static let configuration = CommandConfiguration(
+      commandName: "show", abstract: "Print the context file.")
 
     @OptionGroup var common: CommonOptions
 
@@ -74,6 +77,7 @@ struct ContextCommand: AsyncParsableCommand {
 
   struct Set: ParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "set",
       abstract: "Save --peer, --key and --ca in the context file.",
       discussion: """
         Example:
@@ -92,6 +96,7 @@ struct ContextCommand: AsyncParsableCommand {
 
   struct Pin: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "pin",
       abstract: "Save the clusters' CAs, which https:// connections to peers need.",
       discussion: """
         Each cluster has its own CA, which its signed record contains. The command reads the CAs \
@@ -118,6 +123,7 @@ struct ContextCommand: AsyncParsableCommand {
 
   struct Restore: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "restore",
       abstract: "Rebuild the context on a new machine, from your key and a peer.",
       discussion: """
         Fetches the genesis, and accepts it only if your key has signed a grant in that ClusterSet, as \
@@ -158,6 +164,7 @@ struct ContextCommand: AsyncParsableCommand {
 
 struct Completion: ParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "completion",
     abstract: "Print a completion script for your shell.",
     discussion: """
       Example:
@@ -186,6 +193,7 @@ struct Completion: ParsableCommand {
 
 struct Version: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "version",
     abstract: "Print the release of this program, and of the peer if it answers.")
 
   @OptionGroup var common: CommonOptions

@@ -3,6 +3,7 @@ import ArgumentParser
 
 struct Sign: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "sign",
     abstract: "Sign manifests and write the change to a file instead of sending it.",
     discussion: """
       The file is a `kind: SignedChangeset` document. Submit it to any one cluster with `starling \

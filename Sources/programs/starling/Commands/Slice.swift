@@ -4,6 +4,7 @@ import Slices
 
 struct Slice: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "slice",
     abstract: "Add a cluster to a slice, remove it, or give it more addresses.",
     subcommands: [JoinSlice.self, LeaveSlice.self, GrowSlice.self])
 

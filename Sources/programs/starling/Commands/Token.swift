@@ -4,10 +4,12 @@ import Wire
 
 struct Token: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "token",
     abstract: "Create join tokens, and seal them.", subcommands: [Create.self, Seal.self])
 
   struct Create: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "create",
       abstract: "Create a join token, which admits one peer of a cluster.",
       discussion: """
         The command prints the token on standard output. It is a secret until a peer has joined \
@@ -88,6 +90,7 @@ struct Token: AsyncParsableCommand {
 
   struct Seal: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
+      commandName: "seal",
       abstract: "Revoke a join token, and keep the peer that joined with it.",
       discussion: """
         `starling status` lists the tokens that are not sealed. Several peers under one token mean \

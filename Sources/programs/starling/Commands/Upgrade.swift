@@ -5,6 +5,7 @@ import InstallerIO
 
 struct Upgrade: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "upgrade",
     abstract: "Upgrade Kubernetes clusters to this release, one after the other.",
     discussion: """
       Replaces the node agents, the peers, and then one gateway at a time. If a new Pod cannot run, or the \

@@ -7,8 +7,18 @@ enum Surroundings {
 }
 
 /// Flags of every command that talks to a peer or signs.
-struct CommonOptions: ParsableArguments {
-  @OptionGroup var own: SessionOptions
+///
+/// It repeats `SessionOptions`, because a debug build checks a nested group four times as often (ArgumentParser,
+/// `ArgumentSet.init`), which was most of a command's time.
+struct CommonOptions: ParsableArguments, SessionFlags {
+  @Option(help: .peer) var peer: String?
+  @Option(help: .kubeconfig, completion: .file()) var kubeconfig: String?
+  @Option(help: .key, completion: .file()) var key: String?
+  @Option(help: .passphraseFile, completion: .file()) var passphraseFile: String?
+  @Option(help: .ca, completion: .file()) var ca: String?
+  @Option(help: .config, completion: .file()) var config: String?
+  @Option(help: .requestTimeout) var requestTimeout: DurationArgument = Self.defaultTimeout
+  @Flag(help: .noColor) var noColor = false
 
   @Option(
     help: ArgumentHelp(
@@ -17,61 +27,74 @@ struct CommonOptions: ParsableArguments {
   var context: String?
 
   func validate() throws {
-    guard own.peer == nil || context == nil else {
+    guard peer == nil || context == nil else {
       throw ValidationError("--peer and --context name two peers.")
     }
   }
 
   func session() throws -> AdminSession {
-    try own.session(of: context)
+    try session(of: context)
   }
 }
 
 /// Those that do not say by themselves which cluster is meant.
-struct SessionOptions: ParsableArguments {
-  @Option(
-    help: ArgumentHelp(
+struct SessionOptions: ParsableArguments, SessionFlags {
+  @Option(help: .peer) var peer: String?
+  @Option(help: .kubeconfig, completion: .file()) var kubeconfig: String?
+  @Option(help: .key, completion: .file()) var key: String?
+  @Option(help: .passphraseFile, completion: .file()) var passphraseFile: String?
+  @Option(help: .ca, completion: .file()) var ca: String?
+  @Option(help: .config, completion: .file()) var config: String?
+  @Option(help: .requestTimeout) var requestTimeout: DurationArgument = Self.defaultTimeout
+  @Flag(help: .noColor) var noColor = false
+}
+
+extension ArgumentHelp {
+  fileprivate static var peer: Self {
+    Self(
       "The peer to talk to: unix:///path/api.sock, https://host:7443 or kubernetes:CONTEXT.",
-      valueName: "address"))
-  var peer: String?
-
-  @Option(
-    help: ArgumentHelp(
-      "The kubeconfig; else KUBECONFIG, or ~/.kube/config.", valueName: "file"),
-    completion: .file())
-  var kubeconfig: String?
-
-  @Option(
-    help: ArgumentHelp(
+      valueName: "address")
+  }
+  fileprivate static var kubeconfig: Self {
+    Self("The kubeconfig; else KUBECONFIG, or ~/.kube/config.", valueName: "file")
+  }
+  fileprivate static var key: Self {
+    Self(
       "Your key file, or the .pub file or SHA256: fingerprint of an Ed25519 key in ssh-agent. It "
-        + "signs changes, and requests over the network.", valueName: "file"),
-    completion: .file())
-  var key: String?
-
-  @Option(
-    help: ArgumentHelp("File whose first line is the key's passphrase.", valueName: "file"),
-    completion: .file())
-  var passphraseFile: String?
-
-  @Option(
-    help: ArgumentHelp(
+        + "signs changes, and requests over the network.", valueName: "file")
+  }
+  fileprivate static var passphraseFile: Self {
+    Self("File whose first line is the key's passphrase.", valueName: "file")
+  }
+  fileprivate static var ca: Self {
+    Self(
       "CA certificates (PEM) for https://: the clusters' own, as `starling context pin` writes "
-        + "them. No other CA is trusted, and the host name is not compared.",
-      valueName: "file"),
-    completion: .file())
-  var ca: String?
+        + "them. No other CA is trusted, and the host name is not compared.", valueName: "file")
+  }
+  fileprivate static var config: Self {
+    Self("The context file; see `starling context`.", valueName: "file")
+  }
+  fileprivate static var requestTimeout: Self {
+    Self("Time limit for an answer of the peer.", valueName: "duration")
+  }
+  fileprivate static var noColor: Self {
+    "Disable colours. Default: colours if the output is a terminal."
+  }
+}
 
-  @Option(
-    help: ArgumentHelp("The context file; see `starling context`.", valueName: "file"),
-    completion: .file())
-  var config: String?
+protocol SessionFlags {
+  var peer: String? { get }
+  var kubeconfig: String? { get }
+  var key: String? { get }
+  var passphraseFile: String? { get }
+  var ca: String? { get }
+  var config: String? { get }
+  var requestTimeout: DurationArgument { get }
+  var noColor: Bool { get }
+}
 
-  @Option(
-    help: ArgumentHelp("Time limit for an answer of the peer.", valueName: "duration"))
-  var requestTimeout: DurationArgument = .seconds(10)
-
-  @Flag(help: "Disable colours. Default: colours if the output is a terminal.")
-  var noColor = false
+extension SessionFlags {
+  fileprivate static var defaultTimeout: DurationArgument { .seconds(10) }
 
   /// - Parameter cluster: a context of the kubeconfig; `nil`: none is meant.
   func session(of cluster: String? = nil) throws -> AdminSession {
