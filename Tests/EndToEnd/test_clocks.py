@@ -38,6 +38,7 @@ class PeersClock(unittest.TestCase):
             lambda: not b.api("/v1/status")["warnings"], 150, "b has nothing to warn of", 0.2)
         self.assertEqual(a.api("/v1/conflicts"), [])
 
+    @pytest.mark.slow
     def test_a_day_ahead_at_the_first_start(self):
         self.clock.set(DAY)
         self.story.join_all()

@@ -115,7 +115,7 @@ class Doctor(fleet.FleetCase):
         new.start()
         clusters.eventually(lambda: "NotJoined" in new.cli("doctor", check=False).stdout, 20, "NotJoined", 0.1)
 
-    @pytest.mark.full
+    @pytest.mark.slow
     def test_processes(self):
         self.lab.gateway_processes = {"b": 2}
         self.lab.clocks["a"] = wrong = clock.Clock(self.lab, "a")
@@ -129,7 +129,7 @@ class Doctor(fleet.FleetCase):
         wrong.set(30)
         self.cure("ClockOffset", "a", lambda: wrong.set(0))
 
-    @pytest.mark.full
+    @pytest.mark.slow
     def test_the_cure_for_a_silent_peer_fits_the_evidence(self):
         def wait(evidence, command, witnesses=""):
             def match():

@@ -57,6 +57,7 @@ class Habits(fleet.FleetCase):
         self.a.cli(*"slice join blue b --namespace shop --namespace pay".split())
         self.assertTrue(self.fetch(timeout=10))
 
+    @pytest.mark.slow
     def test_keys_have_names(self):
         self.form()
 

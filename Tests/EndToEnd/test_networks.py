@@ -92,7 +92,7 @@ def test_two_routers_without_a_firewall_are_punched_too(net):
     b.wait_for_answer(size=LARGE)
 
 
-@pytest.mark.full
+@pytest.mark.slow
 def test_offices_behind_nats_that_change_ports_meet_at_a_distant_site(net):
     net.site("a", delay=0.03)
     here, there = ([net.site(f"{name}{number}", router) for number in range(4)]

@@ -115,7 +115,7 @@ class RootRotation(unittest.TestCase):
                 "root", "rotate", "--yes", "--new-key", lab.directory / "offline.key", "-o", "json"))
             self.assertEqual(report["version"], 3)
 
-    @pytest.mark.full
+    @pytest.mark.slow
     def test_two_of_three_root_holders_replace_the_root(self):
         with clusters.Lab(isolated=False) as lab:
             lab.cli("init", "--name", "prod", "--out", lab.directory / "admin")

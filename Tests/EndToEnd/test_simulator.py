@@ -47,7 +47,7 @@ class Simulator(unittest.TestCase):
         traces = [run("heal", "--seed", "3", "--wire", "--nodes", "12") for _ in range(2)]
         self.assertEqual(*[figures["trace_hash"] for figures in traces])
 
-    @pytest.mark.full
+    @pytest.mark.slow
     def test_clusters_with_traffic_lose_no_request_with_any_hashing(self):
         swarm = ("swarm", "--traffic", "--seeds", "16")
         random, fixed = figures_of(*swarm), figures_of(*swarm, SWIFT_DETERMINISTIC_HASHING="1")

@@ -283,6 +283,7 @@ def test_an_older_signer_is_named_and_takes_no_slice_for_good(fleet, other, olde
     assert "has changed" in other.event(changed, "SliceKept") and {shared, changed} <= set(fleet.slices())
 
 
+@pytest.mark.slow
 def test_deleting_the_crd_deletes_no_slice(fleet, granted):
     fleet.declare("shop-5", 25)
     fleet.kubectl("delete", "crd", "slices.starling.dev", "--timeout=120s")

@@ -34,9 +34,9 @@ def rolled_out(site, name="web"):
     site.kubectl("rollout", "status", f"deployment/{name}", f"--timeout={WAIT_SECONDS}s")
 
 
-@pytest.mark.parametrize("strategy", [
-    pytest.param(OLD_FIRST, id="old_first"), pytest.param(NEW_FIRST, id="new_first", marks=pytest.mark.slow),
-    pytest.param({"type": "Recreate"}, id="recreate", marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("strategy", [OLD_FIRST, NEW_FIRST, {"type": "Recreate"}],
+                         ids=["old_first", "new_first", "recreate"])
 def test_a_full_cluster_rolls_out(apps, strategy):
     limit_pods(apps.home, 2)
     limit_pods(apps.plain, 1 + (strategy == NEW_FIRST))
