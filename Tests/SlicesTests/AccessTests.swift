@@ -43,6 +43,27 @@ import Testing
     }
   }
 
+  @Test func aRuleNamesOneServiceAccount() throws {
+    for account: Value in ["web", "shop/", "shop/*", "shop/a/b", "shop/a b", "/web"] {
+      #expect(errors(spec(from: ["cluster": "a", "serviceAccount": account])).count == 1)
+    }
+    #expect(
+      errors(spec(from: ["cluster": "a", "serviceAccount": "shop/web", "namespace": "shop"])).count
+        == 1)
+    let manifest = try SliceManifest(
+      document(spec(from: ["cluster": "a", "serviceAccount": "shop/web.v2"])))
+    let rule = try #require(manifest.access.rules.first)
+    #expect(rule.value()["from"]?["serviceAccount"] == "shop/web.v2")
+    #expect(manifest.access.needs(of: "a", namespaces: ["bank"]).map(\.ability) == [.accountRules])
+    #expect(manifest.access.needs(of: "b", namespaces: ["*"]).count == 1)
+    #expect(manifest.access.needs(of: "b", namespaces: ["bank"]).isEmpty)
+    var world = World()
+    let earlier = ClusterInfo(certificateAuthority: [1], peers: [], version: "0.2.0")
+    world.set("cluster/b/info", earlier.value)
+    let error = #expect(throws: (any Error).self) { try world.apply(manifest) }
+    #expect("\(String(describing: error))".contains("upgrade it first"))
+  }
+
   @Test func rulesHaveRegistersOfTheirOwn() throws {
     var world = World()
     var manifest = try SliceManifest(document(spec()))

@@ -21,6 +21,8 @@ public enum Ability: Int, CaseIterable, Sendable {
   case compactionRounds
   case furtherBlocks
   case frontDoor
+  case accountRules
+  case endingConnections
 
   public var name: String { "\(self)" }
 }

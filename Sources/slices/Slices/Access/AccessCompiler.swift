@@ -8,6 +8,7 @@ public struct AccessCompiler: Equatable, Sendable {
   static let byteLimit = 600_000
 
   private let isEnforced: Bool
+  private let ending: String?
   /// The rules for the calls of other clusters, by pattern.
   private let incoming: [String: [AccessRule]]
   private var blocks: [String: [IPPrefix]] = [:]
@@ -34,6 +35,7 @@ public struct AccessCompiler: Equatable, Sendable {
   /// Compiles filters that let no call out, for nodes that work that part out themselves from `rules`.
   public init(withoutDestinations slice: SliceView, cluster: String) {
     isEnforced = slice.access.mode == .enforce
+    ending = isEnforced && slice.access.endsConnections ? Self.digest(slice.access.rules) : nil
     for member in slice.members
     where member.isActive && member.cluster != cluster && member.block != nil {
       blocks[member.cluster] = slice.network?.ranges(of: member.blocks)
@@ -46,6 +48,11 @@ public struct AccessCompiler: Equatable, Sendable {
     }
     incoming = Dictionary(grouping: foreign, by: \.service)
     rules = OutboundRules(slice.access.rules, of: cluster)
+  }
+
+  private static func digest(_ rules: [AccessRule]) -> String {
+    rules.map { String(StableHash.of(JSON($0.value()).description) % (1 << 36), radix: 36) }
+      .joined(separator: " ")
   }
 
   /// The smallest exporters come first. If not all fit, each gets an equal part of the remaining room, or an eighth of it:
@@ -78,7 +85,7 @@ public struct AccessCompiler: Equatable, Sendable {
 
   /// Returns the filter of a node with these callers and these exported endpoints.
   public func filter(callers: Callers, endpoints: [ExportedEndpoint]) -> AccessFilter {
-    var out = AccessFilter(isEnforced: isEnforced)
+    var out = AccessFilter(isEnforced: isEnforced, ending: ending)
     for (address, names) in callers.sorted(by: { $0.key < $1.key }) {
       for name in rules.groups.intersection(names).union([AccessFilter.everyone]) {
         out.groups[name, default: []].append(address)

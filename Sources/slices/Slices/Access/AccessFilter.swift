@@ -22,6 +22,8 @@ public struct AccessFilter: Hashable, Sendable {
 
   /// If `false`, the filter only counts.
   public internal(set) var isEnforced = true
+  /// A word for the content of each rule, if open connections have to be checked again when one goes.
+  public internal(set) var ending: String?
   /// The addresses of callers by group; `everyone` has all that the peer knows.
   var groups: [String: [IPAddress]] = [:]
   public var outbound: [Destination] = []
@@ -51,18 +53,20 @@ public struct AccessFilter: Hashable, Sendable {
 extension AccessFilter {
   /// The field `access` of a NodeNetwork's slice.
   public var json: JSON {
-    [
+    .object([
+      "ending": ending.map(JSON.string),
       "enforced": .bool(isEnforced), "groups": .object(groups.mapValues { .descriptions($0) }),
       "outbound": .array(outbound.map(\.json)), "inbound": .array(inbound.map(\.json)),
       "pods": .texts(pods.mapValues(\.description)),
-    ]
+    ])
   }
 
   /// Reads `json`. A damaged part allows nothing, and only valid names reach the packet rules.
   public init(_ json: JSON) {
     isEnforced = json["enforced"] != false
+    ending = json["ending"]?.string
     for member in json["groups"]?.members ?? []
-    where member.name == Self.everyone
+    where member.name == Self.everyone || AccessRule.Source.account(of: member.name) != nil
       || member.name.split(separator: "/", maxSplits: 1).allSatisfy({
         NameRules.isLabel(String($0))
       })

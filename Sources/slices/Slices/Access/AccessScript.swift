@@ -41,7 +41,8 @@ public struct AccessScript: Hashable, Sendable {
     _ filter: AccessFilter?, slice: String, device: String, blocks: [IPPrefix]
   ) {
     guard let filter, let family = blocks.first?.network.family else { return }
-    let part = Part(slice: slice, family: family, isEnforced: filter.isEnforced)
+    let part = Part(
+      slice: slice, family: family, isEnforced: filter.isEnforced, ends: filter.ending != nil)
     let block = blocks.nftRanges
     for group in Set(filter.groups.keys).union([AccessFilter.everyone]) {
       objects.insert("set inet \(Self.table) \(part.set(group)) { type \(part.type); }")
@@ -60,6 +61,11 @@ public struct AccessScript: Hashable, Sendable {
       "\(leaving) \(part.ip) saddr != @\(part.set(AccessFilter.everyone)) \(filter.isEnforced ? "drop" : "accept")",
       "\(leaving) goto \(outbound)",
     ]
+    if part.ends {
+      // The server of an ended connection sends to an address that is no longer translated.
+      chains["input", default: []].append(
+        "\(part.ip) daddr \(block) \(part.ip) saddr != \(block) \(Self.reset)")
+    }
     guard place == .host else { return }
     let gateways = filter.gateways.filter { $0.family == part.family }.map(\.description)
     let exception =
@@ -70,14 +76,24 @@ public struct AccessScript: Hashable, Sendable {
     chains["input", default: []].append("\(arriving) ct status dnat goto \(inbound)")
   }
 
+  /// Resets a connection that the kernel has forgotten. It takes a later packet for a new one (`nf_conntrack_tcp_loose`).
+  private static let reset = "ct state new tcp flags & (syn | rst) == 0 reject with tcp reset"
+
   private struct Part {
     var slice: String
     var family: IPAddress.Family
     var isEnforced: Bool
+    var ends: Bool
     var ip: String { family == .v4 ? "ip" : "ip6" }
     var type: String { family == .v4 ? "ipv4_addr" : "ipv6_addr" }
 
-    func set(_ group: String) -> String { "callers/\(slice)/\(ip)/\(group)" }
+    /// The name of a ServiceAccount can be too long for that of a set.
+    func set(_ group: String) -> String {
+      let name =
+        group.contains(":")
+        ? "\(group.prefix { $0 != "/" })/_\(String(StableHash.of(group), radix: 16))" : group
+      return "callers/\(slice)/\(ip)/\(name)"
+    }
   }
 
   /// - Returns: the name of the chain that decides.
@@ -110,7 +126,7 @@ public struct AccessScript: Hashable, Sendable {
       "set inet \(Self.table) \(chain) { type \(part.type) . \(part.type) . inet_proto . inet_service; flags dynamic, timeout; timeout 1d; size \(AccessCounts.flowLimit); }"
     )
     chains[chain] =
-      rules + [
+      rules + (part.ends ? [Self.reset] : []) + [
         "ct state new meta l4proto { tcp, udp, sctp } update @\(chain) { \(ip) saddr . \(address) . meta l4proto . th dport counter }",
         "ct state new \(counter("\(prefix)/\(AccessCounts.noRule)"))",
       ] + (part.isEnforced ? NodeRules.refusal(part.family.nftMatch) : [])

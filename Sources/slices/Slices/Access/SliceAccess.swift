@@ -14,10 +14,19 @@ public struct SliceAccess: Hashable, Sendable {
   public var mode: Mode
   /// The rules, ascending by name. Each allows connections; none denies any.
   public var rules: [AccessRule] = []
+  /// Whether a change of the rules also ends the open connections that no rule allows.
+  public var endsConnections = false
 
   static let ruleLimit = 2_000
 
   public init(mode: Mode = .off) { self.mode = mode }
+
+  /// The register of the section itself, which has no rules.
+  var settings: SliceAccess {
+    var out = self
+    out.rules = []
+    return out
+  }
 
   /// Returns the rules that let any caller in a cluster reach any port of a service.
   public func rules(from cluster: String, to service: ServiceName, ports: [ServicePort])
@@ -32,15 +41,42 @@ public struct SliceAccess: Hashable, Sendable {
   }
 }
 
-/// Allows connections from a cluster, a namespace or a service to ports of services in other clusters.
+/// Allows connections from a cluster, a namespace, a service or a ServiceAccount to ports of services in other clusters.
 public struct AccessRule: Hashable, Sendable {
   /// The callers. A field that is `nil` matches all of them.
   public struct Source: Hashable, Sendable, CustomStringConvertible {
     public var cluster: String?
-    /// A namespace, or the endpoints of a service: `shop` or `shop/web`.
+    /// A namespace, the endpoints of a service, or the Pods of an account: `shop`, `shop/web` or `shop/serviceaccount:web`.
     public var group: String?
 
     public var description: String { "\(cluster ?? "*"):\(group ?? "*")" }
+
+    private static let accountMark = "serviceaccount:"
+
+    /// Returns the group of a ServiceAccount's Pods.
+    public static func group(ofAccount name: String, in namespace: String) -> String {
+      "\(namespace)/\(accountMark)\(name)"
+    }
+
+    /// Returns the group for `namespace/name`; `nil` if no ServiceAccount has such a name, or a NodeTable could not hold it.
+    static func group(ofAccount text: String) -> String? {
+      let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+      guard parts.count == 2, NameRules.isLabel(parts[0]), NameRules.isDomain(parts[1]),
+        parts[1].utf8.count <= 240
+      else { return nil }
+      return group(ofAccount: parts[1], in: parts[0])
+    }
+
+    /// Returns the ServiceAccount of a group as `namespace/name`; `nil` for other groups.
+    public static func account(of group: String) -> String? {
+      let parts = group.split(separator: "/", maxSplits: 1)
+      guard parts.count == 2, parts[1].hasPrefix(accountMark) else { return nil }
+      let text = "\(parts[0])/\(parts[1].dropFirst(accountMark.count))"
+      return Self.group(ofAccount: text) == group ? text : nil
+    }
+
+    /// The ServiceAccount as `namespace/name`, if the rule names one.
+    public var account: String? { group.flatMap(Self.account(of:)) }
   }
 
   public var name: String
@@ -79,6 +115,7 @@ extension LocalServices {
 extension SliceAccess: SliceSection {
   init(reading reader: inout FieldReader) {
     mode = reader.choice("mode", of: Mode.self) ?? .enforce
+    endsConnections = reader.bool("endConnections") ?? false
     var names: Set<String> = []
     for (value, path) in reader.list("rules", limit: Self.ruleLimit) {
       var item = FieldReader(value, at: path, errors: reader.errors)
@@ -94,6 +131,7 @@ extension SliceAccess: SliceSection {
   func write(_ writer: inout FieldWriter) {
     guard self != SliceAccess() else { return }
     writer.put("mode", .string(mode.rawValue))
+    if endsConnections { writer.put("endConnections", .bool(true)) }
     writer.put("rules", rules, default: []) { .list($0.map { $0.value() }) }
   }
 }
@@ -113,14 +151,21 @@ extension AccessRule: SliceSection {
       if namespace != nil, service != nil {
         from.report("service", "cannot be combined with namespace")
       }
+      let account = from.parsed("serviceAccount", allowed: "namespace/name") {
+        Source.group(ofAccount: $0)
+      }
+      if account != nil, namespace != nil || service != nil {
+        from.report("serviceAccount", "cannot be combined with namespace or service")
+      }
       if from.isAbsent("cluster") {
         from.missing("cluster", allowed: "a cluster, or \"*\" for every member")
       }
-      source = Source(cluster: cluster == "*" ? nil : cluster, group: service ?? namespace)
+      source = Source(
+        cluster: cluster == "*" ? nil : cluster, group: account ?? service ?? namespace)
       from.refuseEmptyFields()
       from.refuseUnknownFields()
     } else {
-      reader.missing("from", allowed: "{cluster: ..., namespace or service: ...}")
+      reader.missing("from", allowed: "{cluster: ..., namespace, service or serviceAccount: ...}")
     }
     if var to = reader.map("to") {
       service = to.parsed("service", allowed: ServicePattern.rule, ServicePattern.valid) ?? ""
@@ -136,7 +181,11 @@ extension AccessRule: SliceSection {
 
   func write(_ writer: inout FieldWriter) {
     var from = ["cluster": source.cluster ?? "*"]
-    from[source.group?.contains("/") == true ? "service" : "namespace"] = source.group
+    if let account = source.account {
+      from["serviceAccount"] = account
+    } else {
+      from[source.group?.contains("/") == true ? "service" : "namespace"] = source.group
+    }
     var to: [String: Value] = ["service": .string(service)]
     if !ports.isEmpty { to["ports"] = .list(ports.map(\.value)) }
     writer.put("name", .string(name))

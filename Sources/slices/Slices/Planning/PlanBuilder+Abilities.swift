@@ -6,6 +6,11 @@ extension PlanBuilder {
   mutating func noteAbilities(for manifest: SliceManifest) {
     let settings: [(isUsed: Bool, ability: Ability, lack: String)] = [
       (manifest.access.mode != .off, .accessRules, "ignores access rules"),
+      (
+        manifest.access.rules.contains { $0.source.account != nil }, .accountRules,
+        "ignores rules with a serviceAccount"
+      ),
+      (manifest.access.endsConnections, .endingConnections, "ignores access.endConnections"),
       (!manifest.exportRules.rules.isEmpty, .exportRules, "ignores export rules"),
       (!manifest.traffic.policies.isEmpty, .trafficPolicies, "ignores traffic policies"),
       (manifest.network.ipv6Cidr != nil, .dualStack, "cannot use ipv6Cidr"),

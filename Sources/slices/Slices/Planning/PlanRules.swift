@@ -24,6 +24,7 @@ struct PlanRules<Source: RegisterSource> {
         checkHosts(member, cidr)
       }
       checkGateway(member, path)
+      checkAccess(member)
     }
     for other in rivals.sorted() where other != manifest.name {
       check(against: CurrentSlice(other, in: source))
@@ -100,6 +101,25 @@ struct PlanRules<Source: RegisterSource> {
     }
     return ClusterNodes(of: cluster, in: source).isOutdated
       ? "has node agents or CRDs of an earlier release, which \(lack); upgrade them first" : nil
+  }
+
+  /// A member that has not joined may run any release; `doctor` reports it once that is known.
+  private func checkAccess(_ member: SliceMember) {
+    let needs = manifest.access.needs(of: member.cluster, namespaces: member.namespaces)
+    guard !needs.isEmpty,
+      let abilities = ClusterAbilities(
+        record: source.value(SlicePath.clusterInfo(member.cluster).text))
+    else { return }
+    for need in needs {
+      if let warning = abilities.warning(without: need.ability, need.lack) {
+        errors.add(need.path, "\(member.cluster) \(warning); upgrade it first")
+      } else if ClusterNodes(of: member.cluster, in: source).isOutdated {
+        errors.add(
+          need.path,
+          "\(member.cluster) has node agents or CRDs of an earlier release, which \(need.lack); upgrade them first"
+        )
+      }
+    }
   }
 
   private func checkProfile() {

@@ -57,7 +57,8 @@ struct RuleNames {
     }
     for rule in manifest.access.rules {
       guard let group = rule.source.group else { continue }
-      out.append(Use(rule: "access rule \(rule.name)", pattern: group, needsExport: false))
+      let name = rule.source.account == nil ? group : String(group.prefix { $0 != "/" })
+      out.append(Use(rule: "access rule \(rule.name)", pattern: name, needsExport: false))
     }
     return out
   }

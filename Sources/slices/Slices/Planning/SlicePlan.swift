@@ -184,7 +184,7 @@ struct PlanBuilder<Source: RegisterSource> {
 
   /// Each rule has its own register. Rules only allow, so no mixture of old and new ones allows what neither does.
   mutating func putAccess(of manifest: SliceManifest) {
-    put(SliceAccess(mode: manifest.access.mode), at: .section(manifest.name, .access))
+    put(manifest.access.settings, at: .section(manifest.name, .access))
     var stale = Set(source.paths(withPrefix: "slice/\(manifest.name)/access/", in: .clusterset))
     for rule in manifest.access.rules {
       let path = SlicePath.accessRule(slice: manifest.name, name: rule.name)

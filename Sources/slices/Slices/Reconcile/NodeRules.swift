@@ -97,6 +97,9 @@ public enum NodeRules {
     return access
   }
 
+  /// The table that reports the outcomes of connections, in the family `inet`.
+  public static let flowTable = "starling-flows"
+
   /// Deletes all rules. The table is declared first, so that this works without one as well.
   public static let removal = deletion + AccessScript.removal
   private static let deletion = "table \(table)\ndelete table \(table)\n"

@@ -83,6 +83,7 @@ struct SliceDraft: Sendable {
     }
     // A mode that cannot be read opens nothing.
     access.mode = accessMode?.section.mode ?? (source.value(base) == nil ? .off : .enforce)
+    access.endsConnections = accessMode?.section.endsConnections ?? false
   }
 
   private mutating func readSpreads(_ source: some RegisterSource, _ previous: SliceDraft?) {
