@@ -78,7 +78,8 @@ let folders: [String: Set<String>] = [
   ],
   "slices": ["Controller", "Naming", "Slices", "SlicesIO"],
   "datapath": [
-    "CBoringGCM", "CIPsecMB", "CNode", "COpenSSL", "Netlink", "NetlinkIO", "NodeHost",
+    "CBoringGCM", "CIPsecMB", "CNode", "Connections", "ConnectionsIO", "COpenSSL", "Netlink",
+    "NetlinkIO", "NodeHost",
     "NodeObjects",
     "Nodes", "Standalone",
     "Tunnel", "TunnelIO",
@@ -188,12 +189,15 @@ let package = Package(
       ]),
     core("Installer", ["Base", "Kubernetes", "Operator", "Slices"]),
     core("Netlink", ["Base"]),
+    core("Connections", ["Base", "Netlink", "Slices"], computes: true),
     core("Standalone", ["Base", "Controller", "Slices"]),
     core("NodeObjects", ["Base", "Kubernetes", "Slices"]),
     core("Nodes", ["Base", "Kubernetes", "Netlink", "NodeObjects", "Slices"]),
     core(
       "Peer", ["Base", "Membership", "Replication", "SetReconciliation", "Slices"], computes: true),
-    core("Diagnosis", ["Base", "Kubernetes", "Naming", "Nodes", "Operator", "Slices", "Tunnel"]),
+    core(
+      "Diagnosis",
+      ["Base", "Connections", "Kubernetes", "Naming", "Nodes", "Operator", "Slices", "Tunnel"]),
     core("Migration", ["Base", "Slices"]),
     core(
       "Controller", ["Base", "Membership", "Naming", "Peer", "Replication", "Slices", "Tunnel"]),
@@ -209,7 +213,9 @@ let package = Package(
     // The adapters. X decides, XIO does; each outside library is used by one of them.
     adapter("POSIX", ["Base"], []),
     adapter("SlicesIO", ["Base", "POSIX", "Slices"], []),
-    adapter("NetlinkIO", ["Netlink", "POSIX"], []),
+    adapter("NetlinkIO", ["Base", "Netlink", "POSIX"], []),
+    adapter(
+      "ConnectionsIO", ["Base", "Connections", "Netlink", "NetlinkIO", "POSIX", "Slices"], []),
     adapter(
       "Host", ["Base", "POSIX"],
       [
@@ -271,17 +277,22 @@ let package = Package(
     adapter(
       "Feeds",
       [
-        "Base", "Kubernetes", "KubernetesIO", "NodeObjects", "Nodes", "Operator", "POSIX", "Slices",
+        "Base", "Connections", "ConnectionsIO", "Identity", "Kubernetes", "KubernetesIO",
+        "NodeObjects", "Nodes", "Operator", "POSIX", "Slices",
         "Tunnel",
         "TunnelIO",
       ],
       [
+        .product(name: "AsyncHTTPClient", package: "async-http-client"),
         .product(name: "Logging", package: "swift-log"),
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-      ]),
+      ] + nio("NIOCore", "NIOHTTP1")),
     adapter(
       "DiagnosisIO",
-      ["Base", "Diagnosis", "Host", "Naming", "Netlink", "Nodes", "POSIX", "Slices", "Sockets"],
+      [
+        "Base", "Connections", "Diagnosis", "Host", "Naming", "Netlink", "Nodes", "POSIX", "Slices",
+        "Sockets",
+      ],
       [
         .product(name: "AsyncHTTPClient", package: "async-http-client"),
         .product(name: "Logging", package: "swift-log"),
@@ -289,7 +300,8 @@ let package = Package(
     adapter(
       "Daemon",
       [
-        "API", "Base", "Controller", "Diagnosis", "DiagnosisIO", "Feeds", "Host", "Identity",
+        "API", "Base", "Connections", "ConnectionsIO", "Controller", "Diagnosis", "DiagnosisIO",
+        "Feeds", "Host", "Identity",
         "Kubernetes", "KubernetesIO", "Membership", "Naming", "Netlink", "NetlinkIO", "Nodes",
         "Operator", "Peer", "PeerIO", "POSIX", "Replication", "SetReconciliation", "Slices",
         "SlicesIO", "Sockets",
@@ -327,7 +339,7 @@ let package = Package(
     .target(
       name: "Inspection",
       dependencies: [
-        "Admin", "API", "Base", "Diagnosis", "DiagnosisIO", "Host", "Installer",
+        "Admin", "API", "Base", "Connections", "Diagnosis", "DiagnosisIO", "Host", "Installer",
         "InstallerIO", "Kubernetes", "KubernetesIO", "POSIX", "Slices",
         .product(name: "HTTPTypes", package: "swift-http-types"),
         .product(name: "Hummingbird", package: "hummingbird"),
@@ -357,7 +369,8 @@ let package = Package(
     .executableTarget(
       name: "starling-node",
       dependencies: [
-        "Base", "Netlink", "NetlinkIO", "NodeHost", "NodeObjects", "Nodes", "POSIX", "Slices",
+        "Base", "Connections", "ConnectionsIO", "Netlink", "NetlinkIO", "NodeHost", "NodeObjects",
+        "Nodes", "POSIX", "Slices",
         "SlicesIO",
       ],
       swiftSettings: settings, linkerSettings: nodeExecutable),
@@ -400,7 +413,7 @@ let package = Package(
     tests("Membership", ["Base"]),
     tests(
       "Replication", ["Base", "SetReconciliation"], resources: [.copy("Vectors")], computes: true),
-    tests("Slices", ["Base", "Diagnosis", "Migration", "Replication", "Tunnel"]),
+    tests("Slices", ["Base", "Diagnosis", "Migration", "Operator", "Replication", "Tunnel"]),
     tests("Naming", ["Base", "Slices"]),
     tests(
       "Controller", ["Base", "Membership", "Naming", "Peer", "Replication", "Slices", "Tunnel"]),
@@ -415,7 +428,10 @@ let package = Package(
       ]),
     tests("Installer", ["Base", "Kubernetes", "Operator", "Slices"]),
     tests("InstallerIO", ["Base", "Installer", "Kubernetes"]),
-    tests("Diagnosis", ["Base", "Kubernetes", "Operator", "Replication", "Slices", "Tunnel"]),
+    tests("Connections", ["Base", "Slices"]),
+    tests(
+      "Diagnosis",
+      ["Base", "Connections", "Kubernetes", "Nodes", "Operator", "Replication", "Slices", "Tunnel"]),
     tests("Standalone", ["Base", "Controller", "Netlink", "Replication", "Slices"]),
     tests("Nodes", ["Base", "Kubernetes", "Netlink", "NodeObjects", "Slices"]),
     tests(

@@ -4,7 +4,8 @@ import Testing
 /// Cores do no IO. `Tests/imports.py` compares each target's imports with the manifest.
 @Suite struct LayeringTests {
   private static let cores: Set<String> = [
-    "Base", "Controller", "Diagnosis", "Installer", "Kubernetes", "Membership", "Migration",
+    "Base", "Connections", "Controller", "Diagnosis", "Installer", "Kubernetes", "Membership",
+    "Migration",
     "Naming", "Netlink", "NodeObjects", "Nodes", "Operator", "Peer", "Replication",
     "SetReconciliation", "Slices", "Standalone", "Tunnel",
   ]

@@ -34,7 +34,6 @@ extension Finding {
       "kubectl label --overwrite namespace x starling.dev/slice=blue"
     ),
     (.exportRefused, "", ""),
-    (.exportUnreachable, "pods", ""),
     (.noRouteBack, "10.1.0.0/16 192.0.2.1", ""),
     (.noRouteBack, "10.1.0.0/16 HOST", ""),
     (.routeConflict, "10.1.0.0/24", "ip route del 10.1.0.0/24"),
@@ -75,7 +74,7 @@ extension Finding {
     ]
     for (code, words) in lists {
       let shown = Finding(code, "", "", arguments: words).attributed(to: "a")
-      #expect(shown.command == "" && !shown.advice.contains("doctor"), "\(code)")
+      #expect(shown.command == "" && !shown.advice.contains("at a peer of"), "\(code)")
     }
   }
 

@@ -1,9 +1,10 @@
 import Base
-import Diagnosis
 import Kubernetes
 import Operator
 import Slices
 import Testing
+
+@testable import Diagnosis
 
 @Suite struct ObjectDiagnosisTests {
   private var world = ClusterWorld()
@@ -32,6 +33,7 @@ import Testing
     local.slices["blue"] = .init(lastChange: "", validity: (true, ""), membership: (true, ""))
     local.reachability["blue"] = Reachability(local: "a", reachable: ["b"])
     (local.services, local.findings) = (ClusterServices(world.objects), findings(reasons))
+    local.services?.decision = { _ in NameDecision() }
     return Explanation(name: name, in: local).steps
   }
 
@@ -42,7 +44,7 @@ import Testing
       [shown.code, shown.object, shown.message, shown.command] == [
         "AnyReason", "service/shop/web", "the note", "",
       ])
-    #expect(shown.severity == .warning && shown.advice.contains("events.md"))
+    #expect(shown.severity == .warning && shown.advice == "")
     let hidden = found.redacted(sharing: ["red"], of: 2)
     #expect(
       hidden.code == "AnyReason" && !["shop", "note", "blue"].contains { "\(hidden)".contains($0) })
@@ -75,6 +77,24 @@ import Testing
   mutating func anIgnoredAnnotationIsReported(name: String, value: String, count: Int) {
     world.put(.serviceExports, annotations: ["starling.dev/\(name)": value])
     #expect(findings([]).map(\.code) == Array(repeating: "AnnotationIgnored", count: count))
+  }
+
+  @Test(arguments: [([:], 1), (["app": "web"], 1), (["app": "db"], 0), (["tier": "a"], 0)])
+  mutating func onlyAPolicyOfTheServersIsBlamed(labels: [String: String], count: Int) throws {
+    let range = try #require(world.view.slices["blue"]?.network?.cidr)
+    var objects = world.objects
+    func put(_ type: ResourceType, _ name: String, _ spec: JSON) -> Int {
+      let key = ObjectKey(namespace: type == .nodeNetworks ? "" : "shop", name: name)
+      objects.put(KubernetesObject(type, key, ["spec": spec]), type)
+      return ClusterServices(objects).closedPolicies(.init(namespace: "shop", name: "web"), range)
+        .count
+    }
+    #expect(put(.services, "web", ["selector": ["app": "web"]]) == 0)
+    // Without node agents, callers have no slice address.
+    #expect(put(.networkPolicies, "closed", ["podSelector": ["matchLabels": .texts(labels)]]) == 0)
+    #expect(put(.nodeNetworks, "n1", [:]) == count)
+    let rule: JSON = ["from": [["ipBlock": ["cidr": .string("\(range)")]]]]
+    #expect(put(.networkPolicies, "open", ["ingress": [rule]]) == 0)
   }
 
   @Test mutating func aFrontDoorSpansWithoutAnExport() {

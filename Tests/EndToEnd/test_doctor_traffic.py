@@ -49,11 +49,11 @@ class ExportedPorts(fleet.FleetCase):
         finding = expect(self.a, ("FirewallDropsForwarding", "a"))
         self.assertIn(finding["command"], self.a.cli("explain", demo.NAME, check=False).stdout)
 
-        def verify_fails():
+        def verify_fails(*check):
             done = self.a.cli("verify", "-o", "json", check=False)
             checks = [(one["from"], one["check"]) for one in json.loads(done.stdout)]
-            return done.returncode == 1 and ("a", "export") in checks
-        clusters.eventually(verify_fails, WAIT_SECONDS, "verify agrees")
+            return done.returncode == 1 and check in checks
+        clusters.eventually(lambda: verify_fails("a", "forwarding"), WAIT_SECONDS, "verify agrees")
         self.run_cure(finding)
 
         # Only a connection shows whether a named set matches.
@@ -66,6 +66,7 @@ class ExportedPorts(fleet.FleetCase):
 
         self.block(self.c, "iifname sl-blue tcp sport 8080 drop", "prerouting")
         expect(self.a, ("ExportUnreachable", "c"), text="it answers a")
+        self.assertTrue(verify_fails("c", "export"))
         self.c.node.check(["nft", "delete table inet wall"])
 
         server.ip("route del default")

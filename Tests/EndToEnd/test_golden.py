@@ -44,11 +44,10 @@ UNTRANSLATED = "starling.dev/untranslated-clusters"
 HOSTNAME = r"\1      hostname: \3-%d\n\2      source: true\n\4"
 NEVER_ANSWERED = """\
 - {detail: 'port 80 has never answered a probe from the slice, so it gets no spillover', fix: \
-'Check that the server runs,
-    and that NetworkPolicies and firewalls admit the slice''s range. If only the probe is shut out, \
-add the service to the
-    slice''s `traffic.skipProbes`.', outcome: warning, title: the endpoints of \\1 answer probes}
+starling doctor, outcome: warning,
+  title: the endpoints of \\1 answer probes}
 """
+FLOW_TABLE = (golden_files.FOLDER / "flow-table.txt").read_text()
 
 INTENDED: list[Difference] = [
     Difference("kubernetes/*/*: ServiceImport shop/cache", "starling.dev/applied:",
@@ -108,6 +107,7 @@ INTENDED: list[Difference] = [
                r"\1 ct original ip daddr != \2 \3", "a host's calls to its own exports need no rule"),
     Difference("standalone/*/GET /v1/explain?name=*", r"outcome: ok, title: (\w) has ready endpoints}\n",
                r"\g<0>" + NEVER_ANSWERED, "ports are probed, and no server listens at these"),
+    Difference("standalone/*/nft table inet starling-flows", r"\A", FLOW_TABLE, "connections are counted"),
 ]
 
 # The file of each stage, and the scenario's method that leads to it.

@@ -165,9 +165,11 @@ class Hosts(unittest.TestCase):
             "add table ip filter;"
             "add chain ip filter FORWARD { type filter hook forward priority 0; policy drop; }")])
         done = self.b.cli("explain", demo.NAME, check=False)
-        self.assertIn("ip filter FORWARD drops what this host forwards", done.stdout)
+        self.assertIn("ip filter FORWARD drops TCP from the slice to 10.100.0.2:8080", done.stdout)
         self.assertIn("iptables -I FORWARD", done.stdout)
         self.b.node.check(["nft", "insert rule ip filter FORWARD iifname \"sl-*\" accept"])
+        self.assertIn("or its answers", self.b.cli("explain", demo.NAME, check=False).stdout)
+        self.b.node.check(["nft", "insert rule ip filter FORWARD oifname \"sl-*\" accept"])
         self.assertNotIn("forwards packets", self.b.cli("explain", demo.NAME, check=False).stdout)
 
     def test_devices_of_slices_are_put_back(self):

@@ -1,5 +1,6 @@
 import Base
 import Diagnosis
+import Operator
 import Replication
 import Slices
 import Testing
@@ -82,10 +83,14 @@ import Tunnel
 
   /// A Kubernetes cluster with these objects for every service.
   private func cluster(
-    _ holder: ClusterServices.Holder = .missing, isImported: Bool = true, isExcluded: Bool = false
+    _ holder: ClusterServices.Holder = .missing, isImported: Bool = true, isExcluded: Bool = false,
+    decision: NameDecision? = NameDecision()
   ) -> (inout ClusterCondition) -> Void {
     let entry = ClusterServices.Entry(holder, isImported: isImported, isExcluded: isExcluded)
-    return { $0.services = ClusterServices(domain: "corp") { _ in entry } }
+    return {
+      $0.services = ClusterServices(domain: "corp") { _ in entry }
+      $0.services?.decision = { _ in decision }
+    }
   }
 
   @Test(arguments: ["db.shop", "db.shop.svc", "DB.shop.svc.cluster.local.", "db.shop.svc.corp"])
@@ -102,6 +107,12 @@ import Tunnel
     #expect(reason(cluster(.standIn)) == "")
     #expect(reason(cluster(.own(isExported: true, span: nil))) == "")
     #expect(reason(cluster(.own(isExported: false, span: "true"))) == "")
+    // The operator has the last word, whatever the Service asks for.
+    let asking = ClusterServices.Holder.own(isExported: true, span: "true")
+    #expect(reason(cluster(asking, decision: nil)).contains("has only this cluster's endpoints"))
+    var decision = NameDecision()
+    decision.isNodeLocal = true
+    #expect(reason(cluster(asking, decision: decision)).hasSuffix("internalTrafficPolicy: Local"))
     #expect(
       reason(cluster(.own(isExported: false, span: nil))).hasSuffix("because it is not exported"))
     #expect(reason(cluster(.own(isExported: true, span: "false"))).hasSuffix(#"says "false""#))

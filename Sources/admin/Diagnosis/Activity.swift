@@ -17,6 +17,10 @@ public struct Activity: Codable, Hashable, Sendable {
   /// The peer's start, in milliseconds since 1970; `nil` from earlier releases. `inForce` lacks older changes.
   public var startedAt: UInt64?
 
+  /// The connections to other clusters, and the number of routes that did not fit; `nil` from earlier releases.
+  public var calls: [RecentCalls]?
+  public var callsLeftOut: Int?
+
   /// The number of services with counters: those with the most bytes.
   public static let serviceLimit = 128
 
@@ -28,6 +32,10 @@ public struct Activity: Codable, Hashable, Sendable {
     guard let first = siblings.first else { return nil }
     self = first
     for other in siblings.dropFirst() { inForce.merge(other.inForce, uniquingKeysWith: min) }
+    // A peer that has just started has counted less.
+    if let eldest = siblings.min(by: { $0.startedAt ?? .max < $1.startedAt ?? .max }) {
+      (calls, callsLeftOut) = (eldest.calls, eldest.callsLeftOut)
+    }
     startedAt = siblings.compactMap(\.startedAt).min()
   }
 }

@@ -1,4 +1,5 @@
 public import Base
+internal import Connections
 public import Kubernetes
 internal import Nodes
 internal import Operator
@@ -65,6 +66,13 @@ public struct ClusterDiagnosis: Sendable {
             .nodeAgentMissing, "node/\(name)", "no agent reports from it",
             facts: Facts(namespace: namespace)))
       }
+    }
+    for network in objects.all(.nodeNetworks) {
+      guard let problem = network.status[NodeReport.problemField]?.string else { continue }
+      out.append(
+        Finding(
+          .connectionsNotCounted, "nodenetwork/\(network.name)",
+          "its connections are not counted; \(problem)"))
     }
     for service in objects.all(.services)
     where service.namespace == namespace && service.spec["type"] == "LoadBalancer" && isOld(service)

@@ -52,7 +52,12 @@ struct Cure {
     case .clusterDrained: "If its maintenance is over, send traffic to it again."
     case .namespaceNotInSlice: "Add the namespace to the slice."
     case .exportRefused: facts.refusal?.advice ?? "Correct the export, or the slice's `exports`."
-    case .exportConflict: "Give the service the same definition in all clusters."
+    case .exportConflict:
+      switch facts.exportFault {
+      case .aliasSuffix: "Add the alias's domain to the slice's `dns.suffixes`."
+      case .aliasTaken: "Give the service another alias."
+      default: "Give the service the same definition in all clusters."
+      }
     case .endpointOverlap:
       "Correct the clusters' `ranges`. If they share the network, give both the same label `network`."
     case .noReadyEndpoints:
@@ -61,10 +66,15 @@ struct Cure {
       "Start the application, or correct its address and `targetPort` in the services file."
     case .checkFailing: "Mend the application, or correct `check.http` in the services file."
     case .probeFailing, .probeNeverAnswered:
-      "Check that the server runs, and that NetworkPolicies and firewalls admit the slice's range. "
-        + "If only the probe is shut out, add the service to the slice's `traffic.skipProbes`."
+      facts.exportFault != .networkPolicy
+        ? ""
+        : "Admit \(facts.range?.description ?? "the slice's range") with an ipBlock in a NetworkPolicy of the service."
+    case .connectionsFailing, .connectionsDenied: facts.callFault?.advice(range: facts.range) ?? ""
+    case .connectionsNotCounted: ""
+    case .noDataPath:
+      "Set the option `platform` to standalone or kubernetes, and restart starlingd."
     case .probesUnavailable: "Start starlingd from its systemd unit, which grants CAP_NET_RAW."
-    case .exportUnreachable: (facts.side ?? .exporter).advice
+    case .exportUnreachable: ""
     case .noRouteBack:
       "On the server, route the slice through this host\(routeBack.text ?? ""). "
         + "If that route exists, allow the range in the server's firewall."
@@ -77,7 +87,7 @@ struct Cure {
     case .signerExpired: "Revoke the grant, and keep the changes that you know."
     case .quotaNearlyFull, .quotaFull:
       facts.quota?.advice(isOfGrant: facts.grant != nil) ?? "Make room for what the message names."
-    case .blockUnsupported: "Upgrade the cluster, or take it out of the slice."
+    case .blockUnsupported, .accessUnsupported: "Upgrade the cluster, or take it out of the slice."
     case .nameAmbiguous:
       "Let the slice that should answer list the service's namespace for this cluster. Of two equal names, you can rename one."
     case .limitReached:
@@ -89,7 +99,8 @@ struct Cure {
     case .addressMissing: "Give the host this address, or correct `standalone.dns.listen`."
     case .forwardingOff: "Turn forwarding on."
     case .firewallDropsForwarding, .firewallDropsConnections:
-      "Accept the packets of slices, and make the rule permanent."
+      "Accept the packets of slices"
+        + (facts.firewall == nil ? ", and make the rule permanent." : ".")
     case .routeConflict: "Delete the route, or give the slice another `cidr`."
     case .rangeOverlap: "Give the slice another `cidr`."
     case .resolverNotForwarding: "Forward the zones to the peer: see docs/names.md."
@@ -114,14 +125,14 @@ struct Cure {
     case .nodeAgentFailing: "Correct what the message names. If the agent has stopped, restart it."
     case .kubeProxyDown: "Restart kube-proxy on the node."
     case .singlePeer:
-      "Add a second peer. If `starling install` set the cluster up, running it again does the same as this command."
+      "Add a second peer. `doctor` then prints the command that admits it."
     case .peerNotAdmitted: "Admit the Pod's key."
     case .peersOnOneNode:
       "The leader moves one peer within a minute. If they stay together, delete this Pod, and \(facts.claim) if the volume is bound to the node."
     case .gatewaysOnOneNode:
       "Delete one Pod, so that it starts on another node. The slice's `gatewayNodes` has to allow a second node."
     case .standbyDNSDown:
-      "Let the Deployment starling-names run. If it is missing, apply Starling's manifests again."
+      "Let the Deployment starling-names run."
     case .stateNotSaved:
       "Correct what the message names; the peer retries. Until then, keep a `starling backup`."
     }
@@ -146,7 +157,15 @@ struct Cure {
     case .spreadShort, .spreadLimited: "starling explain spread/\(facts.deployment)"
     case .signerExpired: "starling revoke \(facts.grant)"
     case .quotaNearlyFull, .quotaFull: "starling slice grow \(facts.slice) \(cluster)"
-    case .blockUnsupported: "starling describe slice \(facts.slice)"
+    case .connectionsDenied where facts.callFault != .workloadOutside:
+      "starling edit slice \(facts.slice)"
+    case .exportConflict where facts.exportFault == .aliasSuffix:
+      "starling edit slice \(facts.slice)"
+    case .firewallDropsForwarding where facts.firewall == .ufw:
+      "ufw route allow in on \(GatewayDevice.namePrefix)+; ufw route allow out on \(GatewayDevice.namePrefix)+"
+    case .firewallDropsConnections where facts.firewall == .ufw:
+      "ufw allow \(facts.hook == .output ? "out" : "in") on \(GatewayDevice.namePrefix)+"
+    case .blockUnsupported, .accessUnsupported: "starling describe slice \(facts.slice)"
     case .clusterDrained: "starling undrain \(cluster)"
     case .namespaceNotInSlice:
       "starling slice join \(facts.slice) \(cluster)\(facts.namespaces.map { " --namespace " + $0 }.joined())"
@@ -157,25 +176,16 @@ struct Cure {
       "\(facts.chain?.fix(prefix: GatewayDevice.namePrefix, isIncoming: facts.hook != .output))"
     case .routeConflict: "ip route del \(facts.range)"
     case .sliceStalled: "kubectl describe slices.starling.dev \(facts.slice)"
-    case .rightsMissing, .crdMissing: "starling repair --cluster \(cluster)"
+    case .rightsMissing, .crdMissing, .standbyDNSDown: "starling repair --cluster \(cluster)"
     case .namespaceUnlabelled where facts.tool == nil:
       "kubectl label --overwrite namespace \(facts.namespace) starling.dev/slice=\(facts.slice)"
     case .loadBalancerPending: "\(kubectl) describe service \(facts.service)"
     case .nodeAgentMissing: "\(kubectl) describe daemonset starling-node"
     case .nodeAgentFailing: "\(kubectl) rollout restart daemonset starling-node"
     case .kubeProxyDown: "kubectl -n kube-system rollout restart daemonset kube-proxy"
-    case .singlePeer:
-      """
-      \(kubectl) scale statefulset starling --replicas=2 && \
-      until key=\(key(of: "starling-1")); do sleep 3; done && \(admit) "$key"
-      """
+    case .singlePeer: "\(kubectl) scale statefulset starling --replicas=2"
     case .peerNotAdmitted: "\(admit) \"\(key(of: facts.pod))\""
     case .peersOnOneNode, .gatewaysOnOneNode: "\(kubectl) delete pod \(facts.pod)"
-    case .standbyDNSDown:
-      """
-      \(kubectl) scale deployment starling-names --current-replicas=0 --replicas=1 2>/dev/null || \
-      \(kubectl) describe deployments,pods -l app.kubernetes.io/component=names
-      """
     default: ""
     }
   }

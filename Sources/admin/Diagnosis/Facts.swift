@@ -9,11 +9,12 @@ struct Facts: Equatable {
   enum Transport: String { case tcp, udp }
   /// Marks a finding whose code is the reason of an Event.
   enum Origin: String { case event }
+  enum Firewall: String { case ufw }
+  enum ExportFault: String { case networkPolicy, aliasSuffix, aliasTaken }
 
   var origin: Origin?
   var silence: SilenceCause?
   var addressFault: SiteAddresses.Fault?
-  var side: TrafficSide?
   var refusal: RefusalCause?
   var quota: QuotaLevel.Kind?
 
@@ -41,6 +42,10 @@ struct Facts: Equatable {
   var device: String?
   var range: IPPrefix?
   var router: IPAddress?
+  var callFault: CallFault?
+  /// The program that manages the chain.
+  var firewall: Firewall?
+  var exportFault: ExportFault?
 }
 
 extension Facts {
@@ -75,7 +80,7 @@ extension Facts {
     case .peerNotAdmitted, .peersOnOneNode, .gatewaysOnOneNode: [.name(\.namespace), .name(\.pod)]
     case .loadBalancerPending: [.name(\.namespace), .name(\.service)]
     case .sliceInvalid, .sliceNotServed, .rangeOverlap, .clusterNotJoined, .sliceStalled,
-      .blockUnsupported:
+      .blockUnsupported, .accessUnsupported:
       [.name(\.slice)]
     case .namespaceNotInSlice: [.name(\.slice), .list(\.namespaces) { $0 }]
     case .namespaceUnlabelled: [.name(\.namespace), .name(\.slice), .choice(\.tool)]
@@ -83,13 +88,17 @@ extension Facts {
     case .signerExpired: [.name(\.grant)]
     case .quotaNearlyFull, .quotaFull: [.choice(\.quota), .quotaHolder]
     case .exportRefused: [.choice(\.refusal)]
-    case .exportUnreachable: [.choice(\.side)]
     case .noRouteBack:
       [.value(\.range) { IPPrefix($0) }, .value(\.router, absent: ["HOST"]) { IPAddress($0) }]
     case .routeConflict: [.value(\.range) { IPPrefix($0) }]
     case .forwardingOff: [.name(\.device)]
-    case .firewallDropsForwarding: [.chain, .list(\.blocks) { IPPrefix($0) }]
-    case .firewallDropsConnections: [.chain, .choice(\.hook)]
+    case .firewallDropsForwarding: [.chain, .list(\.blocks) { IPPrefix($0) }, .firewall]
+    case .firewallDropsConnections: [.chain, .choice(\.hook), .firewall]
+    case .connectionsFailing, .connectionsDenied:
+      [.choice(\.callFault), .name(\.slice), .value(\.range) { IPPrefix($0) }]
+    case .probeFailing, .probeNeverAnswered:
+      [.choice(\.exportFault), .value(\.range) { IPPrefix($0) }]
+    case .exportConflict: [.choice(\.exportFault), .name(\.slice)]
     default: []
     }
   }
@@ -133,6 +142,11 @@ extension Facts {
         facts.addressFault = words.first.flatMap(SiteAddresses.Fault.init)
         if facts.addressFault != nil { words.removeFirst() }
       }
+    }
+
+    /// The last word. The list of blocks before it reads all words, and leaves them.
+    static var firewall: Field {
+      Field(write: choice(\.firewall).write) { $1.firewall = $0.last.flatMap(Firewall.init) }
     }
 
     /// The slice or the grant, as the quota before it decides.

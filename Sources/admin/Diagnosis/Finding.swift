@@ -21,6 +21,11 @@ public struct Finding: Codable, Hashable, Sendable {
   public var slice: String?
   /// The `facts` as they travel between peers.
   var arguments: [String]
+  /// The services whose connections fail, or can fail, as `namespace/name`. Earlier releases lack this and `evidence`.
+  public var services: [String]?
+  /// The measurements beside `message`, one sentence each.
+  public var evidence: [String]?
+  /// Empty if the cause is not known, or if the message has the cure.
   public var advice = ""
   /// The shell command that cures the problem or shows the next step; can be empty.
   public var command = ""
@@ -43,6 +48,16 @@ public struct Finding: Codable, Hashable, Sendable {
 
   /// `nil` if they are hidden from the reader, or not safe to use.
   var facts: Facts? { Facts(words: arguments, of: FindingCode(rawValue: code)) }
+
+  /// The message's first clause, then its other clauses and the evidence.
+  public var lines: [String] {
+    var (depth, last) = (0, Character(" "))
+    let clauses = message.split { character in
+      depth += character == "(" ? 1 : character == ")" && depth > 0 ? -1 : 0
+      return exchange(&last, with: character) == ";" && character == " " && depth == 0
+    }
+    return clauses.map { String($0.hasSuffix(";") ? $0.dropLast() : $0) } + (evidence ?? [])
+  }
 
   /// Returns the finding about a silent cluster, with the faults that the admin's machine has found in its installation.
   public func withFaults(_ faults: [String]) -> Finding {
@@ -70,11 +85,8 @@ public struct Finding: Codable, Hashable, Sendable {
     out.code = code.printable(limit: 64)
     out.object = object.printable(limit: 256)
     out.message = message.printable(limit: 1024)
-    (out.slice, out.arguments) = (nil, [])
-    let general =
-      facts?.origin == .event
-      ? "Correct what the message names: docs/events.md describes the code."
-      : "Run `starling doctor` at a peer of \(cluster)."
+    (out.slice, out.arguments, out.services, out.evidence) = (nil, [], nil, nil)
+    let general = facts?.origin == .event ? "" : "Run `starling doctor` at a peer of \(cluster)."
     out.advice = cure?.advice ?? general
     out.command = cure?.command ?? ""
     return out

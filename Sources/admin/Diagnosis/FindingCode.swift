@@ -26,6 +26,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case storageLow = "StorageLow"
   case nameServerSilent = "NameServerSilent"
   case stateUnconfirmed = "StateUnconfirmed"
+  case noDataPath = "NoDataPath"
 
   // Signed state.
   case trustAlarm = "TrustAlarm"
@@ -39,8 +40,12 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case quotaNearlyFull = "QuotaNearlyFull"
   case quotaFull = "QuotaFull"
   case blockUnsupported = "BlockUnsupported"
+  case accessUnsupported = "AccessUnsupported"
 
   // Services.
+  case connectionsFailing = "ConnectionsFailing"
+  case connectionsDenied = "ConnectionsDenied"
+  case connectionsNotCounted = "ConnectionsNotCounted"
   case namespaceNotInSlice = "NamespaceNotInSlice"
   case exportRefused = "ExportRefused"
   case exportConflict = "ExportConflict"
@@ -106,7 +111,8 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .gatewaysOnOneNode, .standbyDNSDown, .stateNotSaved, .spreadShort, .spreadLimited,
       .olderSigner, .signerExpired, .quotaNearlyFull, .labelNotInGit, .reverseZoneMissing,
       .sliceMissing, .sliceStalled, .annotationIgnored, .nameAmbiguous, .limitReached,
-      .checkFailing, .probeFailing, .probeNeverAnswered, .probesUnavailable:
+      .checkFailing, .probeFailing, .probeNeverAnswered, .probesUnavailable, .connectionsDenied,
+      .connectionsNotCounted:
       .warning
     default: .error
     }
@@ -126,12 +132,12 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .contains(self)
   }
 
-  /// Whether the asked peer finds it in the signed state, so that no other peer can claim it.
+  /// Whether the asked peer finds it, in the signed state or by comparing reports, so that no other peer can claim it.
   var isCommon: Bool {
     [
       .clusterDrained, .clusterNotJoined, .sliceInvalid, .editConflict, .trustAlarm,
       .clusterRebuilt, .spreadShort, .spreadLimited, .olderSigner, .signerExpired,
-      .blockUnsupported,
+      .blockUnsupported, .accessUnsupported, .connectionsFailing, .connectionsDenied,
     ].contains(self)
   }
 

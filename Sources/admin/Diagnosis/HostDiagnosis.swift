@@ -1,5 +1,4 @@
 public import Base
-public import Nodes
 public import Slices
 
 /// Judges what other programs and settings of a standalone host do to the packets and names of slices.
@@ -22,8 +21,10 @@ public struct HostDiagnosis: Sendable {
   /// The request and the answer of each HTTP check that fails.
   public var failedChecks: [ServiceName: String] = [:]
   public var packetRules = PacketRules.loaded
-  /// The chains that drop all forwarded packets of `guests`.
-  public var droppingChains: [FirewallChain] = []
+  /// The reason why the peer cannot count connections.
+  public var countingProblem: String?
+  /// The rules of other programs, and the routes; needed only with `guests`.
+  public var paths: HostPaths?
   /// The entries of `ip -j route`, keyed by family, without the peer's own for the time without a device.
   public var routes: [IPAddress.Family: [JSON]] = [:]
   /// Those of `forwardingDevices` that do not forward.
@@ -93,7 +94,11 @@ public struct HostDiagnosis: Sendable {
     let checks = failedChecks.filter { !closed.contains($0.key) }.sorted { $0.key < $1.key }.map {
       Finding(.checkFailing, "service/\($0.key)", $0.value)
     }
-    return firewall + routeConflicts + devices + resolver + endpoints + checks + probes + file
+    let counting = countingProblem.map {
+      [Finding(.connectionsNotCounted, "process/starlingd", "connections are not counted; \($0)")]
+    }
+    return firewall + (packetRules == .unreadable ? [] : counting ?? []) + routeConflicts + devices
+      + resolver + endpoints + checks + probes + file
   }
 
   private var firewall: [Finding] {
@@ -103,14 +108,8 @@ public struct HostDiagnosis: Sendable {
     let own =
       packetRules == .loaded || slices.isEmpty
       ? [] : [Finding(.packetRulesMissing, "table/starling", "nft does not list it")]
-    let blocks = slices.flatMap { $0.blocks.withTwins(in: $0.ipv6Cidr) }
-    return own
-      + droppingChains.map {
-        Finding(
-          .firewallDropsForwarding, "chain/\($0.path[2])",
-          "the chain \($0) drops what this host forwards",
-          facts: Facts(chain: $0, blocks: Array(blocks.prefix(8))))
-      }
+    var paths = paths
+    return own + (paths?.findings(of: guests) ?? [])
   }
 
   /// Returns the routes, but for the default route.

@@ -37,6 +37,8 @@ public struct PeerReport: Codable, Hashable, Sendable {
   public var missingAddresses: [String]?
   /// A host's connections to exported ports, in the slices that the reader is a member of.
   public var connections: [ConnectionTest]?
+  /// The connections of this cluster's workloads that keep failing.
+  public var failingCalls: [FailingCalls]?
 
   public init() {}
 

@@ -12,8 +12,8 @@ struct ProbeDiagnosis {
     let nodes = Set(export.endpoints.filter { $0.health == .failing }.map(\.node)).subtracting([""])
     let place = nodes.isEmpty ? "" : ", on \(nodes.sorted().prefix(4).joined(separator: ", "))"
     return
-      "\(failing) of \(export.podCount { $0.ready }) ready endpoints fail their probes\(place). "
-      + "They serve only if no other does"
+      "\(failing) of \(export.podCount { $0.ready }) ready endpoints fail their probes\(place); "
+      + "they serve only if no other does"
   }
 
   /// The ports that have never answered; `nil` if there is none.
@@ -24,12 +24,21 @@ struct ProbeDiagnosis {
   }
 
   /// A closed port beside open ones is usual, as for metrics.
-  func findings(in slice: String) -> [Finding] {
+  func findings(in slice: SliceView, services: ClusterServices?) -> [Finding] {
     let all: [(FindingCode, String?)] = [
       (.probeFailing, failure), (.probeNeverAnswered, export.answeredPorts.isEmpty ? silence : nil),
     ]
     return all.compactMap { code, text in
-      text.map { Finding(code, "service/\(export.service)", $0, slice: slice) }
+      guard var text else { return nil }
+      var facts = Facts()
+      if let range = slice.network?.cidr,
+        let names = services?.closedPolicies(export.service, range), !names.isEmpty
+      {
+        text +=
+          "; no NetworkPolicy of its Pods admits \(range): \(names.prefix(4).joined(separator: ", "))"
+        (facts.exportFault, facts.range) = (.networkPolicy, range)
+      }
+      return Finding(code, "service/\(export.service)", text, slice: slice.name, facts: facts)
     }
   }
 }

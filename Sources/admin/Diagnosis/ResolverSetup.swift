@@ -38,7 +38,7 @@ public struct ResolverSetup: Hashable, Sendable {
 
   /// The advice for a client whose files are not known.
   public static let generalCure =
-    "The client's resolver has to forward the zone to the peer: see docs/names.md."
+    "If `starling doctor` finds no fault, the client's resolver has to forward the zone to the peer: see docs/names.md."
 
   /// The advice if programs do not find the names of slices.
   public var cure: String {

@@ -20,6 +20,7 @@ public enum SliceDiagnosis {
       if slice.members.contains(where: { !$0.furtherBlocks.isEmpty }) {
         out += withoutFurtherBlocks(in: slice, view)
       }
+      out += withoutAccessAbilities(in: slice, view)
       let broken: [ViewProblem.Reason] = [
         .invalidSection, .addressConflict, .namespaceConflict, .invalidLink,
       ]
@@ -42,6 +43,35 @@ public enum SliceDiagnosis {
       return Finding(
         .blockUnsupported, "slice/\(slice.name)", "it \(warning)", facts: Facts(slice: slice.name)
       ).attributed(to: member.cluster)
+    }
+  }
+
+  /// A member may join after the plan, or go back to an earlier release.
+  private static func withoutAccessAbilities(in slice: SliceView, _ view: ClustersetView)
+    -> [Finding]
+  {
+    slice.members.flatMap { member -> [Finding] in
+      guard let info = view.clusters[member.cluster]?.info else { return [] }
+      let abilities = ClusterAbilities(version: info.version, peers: info.peers.map(\.abilities))
+      return slice.access.needs(of: member.cluster, namespaces: member.namespaces).compactMap {
+        need in
+        abilities.warning(without: need.ability, need.lack).map {
+          Finding(
+            .accessUnsupported, "slice/\(slice.name)", "it \($0)", facts: Facts(slice: slice.name)
+          )
+          .attributed(to: member.cluster)
+        }
+      }
+    }
+  }
+
+  /// Returns the findings of a peer that manages neither a host nor a Kubernetes cluster. Another peer of its cluster may do so.
+  public static func withoutDataPath(_ view: ClustersetView, cluster: String) -> [Finding] {
+    let isAlone = view.clusters[cluster]?.info?.peers.count ?? 1 <= 1
+    return view.slices(of: cluster).filter { isAlone || $0.member(cluster)?.gateway == nil }.map {
+      Finding(
+        .noDataPath, "slice/\($0.name)",
+        "this member exports nothing and carries no traffic; its peer has `platform: none`")
     }
   }
 
@@ -96,16 +126,23 @@ public enum SliceDiagnosis {
       for problem in slice.problems
       where problem.path.hasPrefix("slice/\(slice.name)/export/\(cluster)/") {
         let isConflict = problem.reason == .exportConflict || problem.reason == .aliasConflict
+        var facts = Facts()
+        if problem.reason == .aliasConflict {
+          let aliases = slice.exports.filter { problem.path.hasSuffix("/\(cluster)/\($0.service)") }
+            .flatMap(\.aliases)
+          let isOutside = aliases.contains { $0.contains(".") && !slice.dns.covers($0) }
+          (facts.exportFault, facts.slice) = (isOutside ? .aliasSuffix : .aliasTaken, slice.name)
+        }
         out.append(
           Finding(
             isConflict ? .exportConflict : .exportRefused, problem.path, problem.message,
-            slice: slice.name))
+            slice: slice.name, facts: facts))
       }
       for problem in slice.problems where problem.reason == .endpointOverlap {
         out.append(Finding(.endpointOverlap, problem.path, problem.message, slice: slice.name))
       }
       for export in slice.exports where export.cluster == cluster {
-        out += ProbeDiagnosis(export: export).findings(in: slice.name)
+        out += ProbeDiagnosis(export: export).findings(in: slice, services: services)
       }
       for service in slice.services
       where service.export(of: cluster) != nil && !unplaced.contains(service.service)

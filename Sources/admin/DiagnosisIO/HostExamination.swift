@@ -3,7 +3,6 @@ package import Diagnosis
 internal import Foundation
 internal import Host
 internal import Netlink
-internal import Nodes
 package import Slices
 
 /// Collects the facts about a standalone host that `HostDiagnosis` judges.
@@ -36,9 +35,7 @@ package struct HostExamination: Sendable {
     async let closed = isThorough ? closedEndpoints() : []
     let firewall = await HostFirewall()
     out.packetRules = firewall.hasOwnRules ? .loaded : firewall.isReadable ? .missing : .unreadable
-    if !out.guests.isEmpty {
-      out.droppingChains = await firewall.obstacles(for: Set(out.guests.map(\.family)))
-    }
+    if !out.guests.isEmpty { out.paths = await firewall.paths(of: slices) }
     (out.routes, out.lookup, out.closedEndpoints) = await (routes, lookup, closed)
     out.closedDevices = out.forwardingDevices.filter {
       Self.read("/proc/sys/net/ipv4/conf/\($0)/forwarding") == "0\n"

@@ -25,7 +25,7 @@ package struct HostFirewall: Sendable {
   }
 
   /// Reads the rules of the first tables of other programs that filter packets.
-  func rules(for families: Set<IPAddress.Family>) async -> FirewallRules {
+  private func rules(for families: Set<IPAddress.Family>) async -> FirewallRules {
     var out = FirewallRules()
     let chains = ["input", "forward", "output"].flatMap { FirewallChain.all(at: $0, in: listing) }
     let tables = Set(chains.map { Array($0.path.prefix(2)) }).sorted {
@@ -40,28 +40,15 @@ package struct HostFirewall: Sendable {
     return out
   }
 
-  /// Returns the chains that drop forwarded packets and have no rule for the devices of slices. Docker and ufw drop by
-  /// the chain's policy, firewalld by its last rule.
-  func obstacles(for families: Set<IPAddress.Family>) async -> [FirewallChain] {
-    let names = ["inet"] + families.map { $0 == .v4 ? "ip" : "ip6" }
-    var out: [FirewallChain] = []
-    for chain in FirewallChain.all(at: "forward", in: listing) where names.contains(chain.path[0]) {
-      // The rule may stand in a chain that this one leads to, such as DOCKER-USER.
-      let table = await Self.list(["table"] + chain.path.prefix(2))
-      let last = table["nftables"]?.array?.last { $0.at("rule", "chain")?.string == chain.path[2] }
-      let verdict = last?.at("rule", "expr")?.array?.first {
-        $0["counter"] == nil && $0["log"] == nil
-      }
-      let isRejecting =
-        verdict?["drop"] != nil || verdict?["reject"] != nil
-        || verdict?.at("xt", "name") == "REJECT"
-      guard isRejecting || (chain.isDropping && verdict?["accept"] == nil), table != .null else {
-        continue
-      }
-      if !String(decoding: table.bytes, as: UTF8.self).contains("\"" + GatewayDevice.namePrefix) {
-        out.append(chain)
-      }
+  /// Reads the rules and the routes that decide the way of slices' packets.
+  func paths(of slices: [NodeSlice]) async -> HostPaths {
+    let families = Set(slices.map(\.cidr.network.family))
+    var routes: [HostPaths.Route] = []
+    for family in families {
+      let text = try? await CommandRunner.run("ip", ["-j", family == .v4 ? "-4" : "-6", "route"])
+      routes += HostPaths.Route.all(in: (try? JSON(parsing: text ?? "")) ?? .null, family: family)
     }
-    return out
+    return HostPaths(
+      await rules(for: families), slices: slices, own: Prober.localAddresses, routes: routes)
   }
 }

@@ -1,4 +1,5 @@
 internal import Base
+internal import Connections
 internal import Glibc
 internal import NIOCore
 internal import POSIX
@@ -42,6 +43,8 @@ final class ProbeSocket {
       setsockopt(file, Int32(IPPROTO_TCP), TCP_DEFER_ACCEPT, &on, 4)
       setsockopt(file, SOL_SOCKET, SO_LINGER, &abort, socklen_t(MemoryLayout<linger>.size))
     }
+    var priority = FlowRules.probePriority
+    setsockopt(file, SOL_SOCKET, SO_PRIORITY, &priority, 4)
     let status = try target.socketAddress().withSockAddr { [file] in
       connect(file, $0, socklen_t($1)) == 0 ? 0 : errno
     }

@@ -1,6 +1,5 @@
 internal import Base
 package import Diagnosis
-internal import Host
 package import Slices
 
 /// Tests a standalone host's side of the connections between clusters.
@@ -14,16 +13,10 @@ package struct TrafficExamination: Sendable {
   /// Reads the host's firewall and routes.
   package init(_ plan: TrafficPlan, slices: [NodeSlice]) async {
     self.plan = plan
-    var (rules, routes): (FirewallRules, [HostPaths.Route]) = (FirewallRules(), [])
-    if !plan.served.isEmpty || !plan.callable.isEmpty {
-      let families = Set(slices.map(\.cidr.network.family))
-      rules = await HostFirewall().rules(for: families)
-      for family in families {
-        let text = try? await CommandRunner.run("ip", ["-j", family == .v4 ? "-4" : "-6", "route"])
-        routes += HostPaths.Route.all(in: (try? JSON(parsing: text ?? "")) ?? .null, family: family)
-      }
-    }
-    paths = HostPaths(rules, slices: slices, own: Prober.localAddresses, routes: routes)
+    paths =
+      plan.served.isEmpty && plan.callable.isEmpty
+      ? HostPaths(FirewallRules(), slices: slices, own: Prober.localAddresses, routes: [])
+      : await HostFirewall().paths(of: slices)
   }
 
   /// Returns the chains that certainly drop connections. It sends no packet.

@@ -9,7 +9,7 @@ extension AdminSession {
   /// `starling dashboard`: serves the page on loopback until the process is stopped.
   ///
   /// Other users of this machine and other pages in the browser can reach loopback, so all paths begin with a secret. The
-  /// browser chooses no request to the peer, and never gets the key.
+  /// browser chooses only among the known services, and never gets the key.
   package func dashboard(port: UInt16) async throws {
     _ = try await withPeer { try await $0.bytes("/v1/overview") }
     let model = DashboardModel(self)
@@ -19,6 +19,7 @@ extension AdminSession {
       ("", "text/html", PackageResources.index_html),
       ("page.css", "text/css", PackageResources.page_css),
       ("page.js", "text/javascript", PackageResources.page_js),
+      ("calls.js", "text/javascript", PackageResources.calls_js),
     ]
     for (name, type, bytes) in files {
       router.get(RouterPath("\(secret)/\(name)")) { _, _ in Self.response(type, bytes) }
@@ -26,6 +27,13 @@ extension AdminSession {
     router.get(RouterPath("\(secret)/data")) { request, _ in
       let known = request.uri.queryParameters.get("since").flatMap { Int($0) } ?? 0
       return Self.response("application/json", await model.changes(since: known))
+    }
+    router.get(RouterPath("\(secret)/explain")) { request, _ in
+      let service = request.uri.queryParameters.get("service") ?? ""
+      guard let answer = await model.explanation(of: service) else {
+        return Response(status: .notFound)
+      }
+      return Self.response("application/json", answer)
     }
     router.post(RouterPath("\(secret)/doctor")) { _, _ in
       await model.requestDoctor()

@@ -4,6 +4,7 @@ internal import Base
 internal import Diagnosis
 internal import Foundation
 internal import POSIX
+internal import Slices
 
 /// The data of the dashboard. It polls the peer once for all viewers, and not at all without one.
 actor DashboardModel {
@@ -13,6 +14,8 @@ actor DashboardModel {
   private var revision = 0
   private var viewedAt = ContinuousClock.now
   private var overviewRevision = ""
+  /// As `slice/namespace/name`.
+  private var services: Set<String> = []
   private var lastChange: String?
   private var lastPeers: [String: [Int]]?
   /// Until then a change is spreading.
@@ -37,6 +40,15 @@ actor DashboardModel {
 
   /// Doctor connects to applications, so it runs only at the start and on request.
   func requestDoctor() { isDoctorDue = true }
+
+  /// Returns the peer's explanation of a service's name as JSON; `nil` if the service is not known, or the peer is silent.
+  func explanation(of service: String) async -> [UInt8]? {
+    let words = service.split(separator: "/")
+    guard services.contains(service), words.count == 3 else { return nil }
+    let name = PeerAddress.percentEncoded("\(words[2]).\(words[1]).svc.\(NameRules.clustersetZone)")
+    return try? await session.withPeer { @Sendable in try await $0.bytes("/v1/explain?name=\(name)")
+    }
+  }
 
   /// Polls until it is cancelled, and connects again after an error.
   func run() async {
@@ -81,6 +93,7 @@ actor DashboardModel {
       eagerUntil = .now + .seconds(1)
     }
     lastPeers = overview.peers
+    services = Set(overview.services.map(\.name))
     (overviewRevision, lastChange) = (overview.revision, overview.changes.last?.id)
     set("overview", overview)
   }
@@ -107,7 +120,12 @@ actor DashboardModel {
 
   private func readDoctor(_ client: PeerClient) async throws {
     guard isDoctorDue else { return }
-    set("doctor", try await client.get("/v1/doctor", as: DoctorReport.self))
+    var report = try await client.get("/v1/doctor", as: DoctorReport.self)
+    for (index, finding) in report.findings.enumerated() {
+      report.findings[index].message = finding.lines.first ?? ""
+      report.findings[index].evidence = Array(finding.lines.dropFirst())
+    }
+    set("doctor", report)
     set("checkedPeers", lastPeers ?? [:])
     set("checkedAt", SystemClock.now.wallMilliseconds)
     isDoctorDue = false

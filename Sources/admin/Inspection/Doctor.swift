@@ -25,7 +25,7 @@ package struct Checkup: Sendable {
         let result =
           report.findings.isEmpty
           ? "no findings. To test with traffic: starling verify"
-          : "errors: \(errors), warnings: \(report.findings.count - errors). docs/doctor.md describes the codes."
+          : "errors: \(errors), warnings: \(report.findings.count - errors). docs/doctor.md and docs/events.md describe the codes."
         return report.findings.map(describe).joined()
           + "\(report.answered) of \(report.peers) peers answered; \(result)\n"
       })
@@ -55,7 +55,10 @@ package struct Checkup: Sendable {
     let severity = style(finding.severity == .error ? .bad : .warning, finding.severity.rawValue)
     var out: TerminalText =
       "\(severity) \(style(.strong, finding.code))\(place): \(finding.object)\n"
-    out += "  found: \(finding.message)\n  cure:  \(finding.advice)\n"
+    for (index, line) in finding.lines.enumerated() {
+      out += index == 0 ? "  found: \(line)\n" : "         - \(line)\n"
+    }
+    if !finding.advice.isEmpty { out += "  cure:  \(finding.advice)\n" }
     if !finding.command.isEmpty { out += "  run:   \(finding.command)\n" }
     return out + "\n"
   }

@@ -161,7 +161,7 @@ package struct NameTest {
     }.map {
       APIExplainStep(
         title: "\($0.code) in \($0.cluster)", outcome: .failed,
-        detail: "\($0.object): \($0.message)",
+        detail: "\($0.object): " + $0.lines.joined(separator: "; "),
         fix: $0.command.isEmpty ? $0.advice : $0.command)
     }
   }

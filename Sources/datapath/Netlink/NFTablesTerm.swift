@@ -48,6 +48,8 @@ public enum NFTerm: Hashable, Sendable {
   case isTranslated
   /// `counter name NAME`
   case count(String)
+  /// `log group NUMBER`
+  case log(group: UInt16)
   /// `ct timeout set NAME`, for an object with the policy `syn_sent: SECONDS`. A table can have it in one rule.
   case forgetUnanswered(seconds: UInt32)
   /// `ip ttl set 255`, or `ip6 hoplimit`
@@ -127,6 +129,8 @@ public enum NFTerm: Hashable, Sendable {
       message.compare([0, 0, 0, 0], isEqual: false)
     case .count(let name):
       message.expression("objref", [1: NFMessage.counterType]) { $0.attribute(2, text: name) }
+    case .log(let group):
+      message.expression("log", [:]) { $0.attribute(1, [UInt8(group >> 8), UInt8(group & 255)]) }
     case .forgetUnanswered:
       message.expression("objref", [1: NFMessage.timeoutType]) {
         $0.attribute(2, text: NFMessage.timeoutName)

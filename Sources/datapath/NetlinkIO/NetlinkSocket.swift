@@ -32,6 +32,15 @@ public struct NetlinkSocket: ~Copyable {
   public func request(
     _ message: [UInt8], _ what: String, ignoring: [Int32] = []
   ) throws(SystemError) -> [NetlinkReply] {
+    var out: [NetlinkReply] = []
+    try request(message, what, ignoring: ignoring) { out.append($0) }
+    return out
+  }
+
+  /// The same for a long listing, which is not kept.
+  func request(
+    _ message: [UInt8], _ what: String, ignoring: [Int32] = [], each take: (NetlinkReply) -> Void
+  ) throws(SystemError) {
     if message.count > 64 << 10 {
       // A transaction of nftables is one datagram, which has to fit the buffer. 32 is `SO_SNDBUFFORCE`.
       var size = Int32(clamping: message.count)
@@ -40,7 +49,6 @@ public struct NetlinkSocket: ~Copyable {
     guard send(file.number, message, message.count, 0) == message.count else {
       throw SystemError(what)
     }
-    var out: [NetlinkReply] = []
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 4)
     defer { buffer.deallocate() }
     while true {
@@ -53,12 +61,30 @@ public struct NetlinkSocket: ~Copyable {
         switch reply {
         case .result(let number):
           guard number == 0 || ignoring.contains(number) else { throw SystemError(what, number) }
-          return out
-        case .done: return out
-        default: out.append(reply)
+          return
+        case .done: return
+        default: take(reply)
         }
       }
     }
+  }
+
+  /// Lets this many bytes wait unread, or as many as the host allows.
+  public func enlargeBuffer(to bytes: Int32) {
+    var size = bytes
+    let length = socklen_t(MemoryLayout<Int32>.size)
+    // 33 is `SO_RCVBUFFORCE`.
+    guard setsockopt(file.number, SOL_SOCKET, 33, &size, length) != 0 else { return }
+    setsockopt(file.number, SOL_SOCKET, SO_RCVBUF, &size, length)
+  }
+
+  /// Reads a datagram that the kernel has sent unasked, and returns its size; 0 if none waits.
+  ///
+  /// - Throws: `ENOBUFS` if the kernel has dropped some (netlink(7)).
+  public func receive(into buffer: inout [UInt8]) throws(SystemError) -> Int {
+    let count = recv(file.number, &buffer, buffer.count, Int32(MSG_DONTWAIT))
+    guard count >= 0 || errno == EAGAIN else { throw SystemError("netlink") }
+    return max(0, count)
   }
 
   public func link(_ name: String) throws(SystemError) -> NetlinkReply.Link? {

@@ -100,6 +100,14 @@ public struct NodeFeed: Service, Sendable {
       ) { nodes.load(ordering: .relaxed) }
       await reporter.run()
     }
+    let connections = Task { @Sendable [transport] in
+      guard let network = composer.ownObject else { return }
+      var reporter = ConnectionReporter(
+        network: network, document: path, namespace: access.namespace, transport: transport,
+        watch: watch, logger: logger
+      ) { nodes.load(ordering: .relaxed) }
+      await reporter.run()
+    }
     let acknowledger = composer.ownObject.map {
       NodeAcknowledger(node: $0, document: path, transport: transport)
     }
@@ -122,7 +130,9 @@ public struct NodeFeed: Service, Sendable {
       await watch.start(progress.composer.furtherWatches)
     }
     reports.cancel()
+    connections.cancel()
     acknowledgements.cancel()
+    await connections.value
     await reports.value
     await acknowledgements.value
     await acknowledger?.withdraw()

@@ -92,6 +92,14 @@ public struct Operator: Sendable {
   /// The namespaces and calling Services of all Pods.
   public var callers: Callers { nodes.callers }
 
+  /// Returns the Pod that called from an address, or under a name, at a time in milliseconds since 1970.
+  public func caller(at address: IPAddress?, named name: String?, time: UInt64) -> CallingPod? {
+    nodes.pods.caller(at: address, named: name, time: time)
+  }
+
+  /// The last decisions for the Services that get endpoints of other clusters under their ordinary names.
+  public var nameDecisions: [ServiceName: NameDecision] { services.nameDecisions }
+
   /// Handles one input. The operator has no timer: it names its deadlines in the report to the controller.
   public mutating func handle(_ input: Input, now: Now, effects: inout [Effect]) {
     switch input {

@@ -14,6 +14,7 @@ struct InnerRules {
   private var access: AccessScript?
   private var sessions: NFTable?
   private var failover: NodeFailover?
+  private var flows: (script: String, result: Result<Void, any Error>)?
   /// The last listing, with the counts of refusals that it has.
   private var counted: (counts: AccessCounts, refusals: [String: Int64])?
 
@@ -40,6 +41,12 @@ struct InnerRules {
     failover = nil
     try run(wanted.script, watch)
     failover = wanted
+  }
+
+  /// Loads the script of a table that decides nothing. One that the kernel has refused is tried again when the tables change.
+  mutating func loadFlowRules(_ script: String, _ watch: KernelWatch) throws {
+    if flows?.script != script { flows = (script, Result { try run(script, watch) }) }
+    try flows?.result.get()
   }
 
   private func run(_ script: String, _ watch: KernelWatch) throws {

@@ -23,6 +23,7 @@ struct NodeAgent: ~Copyable {
   private var watch: FolderWatch?
   private var recordStamp: FileStamp?
   private var senses: NodeSenses
+  private var connections: NodeConnections
   /// The last plan without an obstacle, and what it follows from.
   private var planned: (inputs: Inputs, plan: NodePlan)?
   private var mtu: [String: Int] = [:]
@@ -61,6 +62,7 @@ struct NodeAgent: ~Copyable {
     records = AttachmentFolder(options.stateFolder)
     plugin = PluginKeeper(options)
     senses = NodeSenses(document: options.document)
+    connections = NodeConnections(document: options.document)
   }
 
   mutating func run() throws {
@@ -71,6 +73,7 @@ struct NodeAgent: ~Copyable {
       readDocument()
       lookAtRecords()
       try tick(listener)
+      connections.report()
       ticks += 1
       if ticks % Self.ticksPerListing == 0 { kernel?.distrust() }
       let isCheck = ticks % Self.ticksPerCheck == 0
@@ -91,6 +94,7 @@ struct NodeAgent: ~Copyable {
       problem: problems.first { !$0.isEmpty } ?? "",
       unserved: unserved, document: digestInForce, access: accessCounts)
     senses.describe(in: &status)
+    status.countingProblem = connections.problem
     let isNew = status != reported
     guard isNew || (!onlyNews && ticks % Self.ticksPerCheck == 0) else { return }
     do {
@@ -281,8 +285,12 @@ struct NodeAgent: ~Copyable {
       conflict = problem
     }
     note("connections may keep an endpoint that has gone", Result { try kernel.loadRetries(plan) })
-    if plan.isIdle || (document.role == .node && !kernel.isLinked) { senses.close() }
+    if plan.isIdle || (document.role == .node && !kernel.isLinked) {
+      senses.close()
+      connections.close()
+    }
     if plan.isIdle {
+      connections.follow(plan, in: &kernel)
       try kernel.disconnect()
       for attachment in attachments { try records.remove(attachment.id) }
     } else if document.role == .gateway, !document.translates, kernel.hasLoadedRules {
@@ -294,6 +302,7 @@ struct NodeAgent: ~Copyable {
     } else {
       try kernel.prepare(plan)
       try kernel.loadRules(plan)
+      connections.follow(plan, in: &kernel)
       note("only the peers can fail over", Result { try kernel.loadFailover(plan) })
       note(
         "UDP flows may keep an old source address or endpoint",
@@ -302,6 +311,8 @@ struct NodeAgent: ~Copyable {
       let probing = Result { try senses.probe(plan.probes, in: kernel) }
       note("exported ports are not probed", probing)
       if document.role == .node { try reap(attachments, &kernel) }
+      // A failure keeps the change from counting as in force.
+      try kernel.endForbiddenConnections(plan)
     }
     try kernel.releaseGuards(plan, found)
   }

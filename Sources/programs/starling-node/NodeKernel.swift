@@ -1,4 +1,6 @@
 import Base
+import Connections
+import ConnectionsIO
 import Glibc
 import Netlink
 import NetlinkIO
@@ -27,6 +29,8 @@ struct NodeKernel {
   private var retryTable = HostTable()
   /// The first of `RetryRules.candidates` that the kernel has not refused.
   private var retryCandidate = 0
+  private var flowTable = HostTable()
+  private(set) var sweeper: ConnectionSweeper
   private var diversionTable = DiversionTable()
   private var rules = InnerRules()
   /// The rules that UDP flows were last compared with.
@@ -49,6 +53,8 @@ struct NodeKernel {
     self.role = role
     namespace = options.namespace
     namespacePath = options.namespacePath
+    sweeper = ConnectionSweeper(
+      folder: role == .node ? options.stateFolder : Files.directory(of: options.document))
   }
 
   private var host: IPTool { IPTool() }
@@ -73,6 +79,7 @@ struct NodeKernel {
     }
     if role == .node, watch.haveTablesChanged() {
       (hostTable.isDoubted, retryTable.isDoubted, diversionTable.isDoubted) = (true, true, true)
+      flowTable.isDoubted = true
     }
     let found =
       try surroundings
@@ -87,6 +94,7 @@ struct NodeKernel {
   mutating func distrust() {
     (surroundings, guarded) = (nil, nil)
     (hostTable.isDoubted, retryTable.isDoubted, diversionTable.isDoubted) = (true, true, true)
+    flowTable.isDoubted = true
     forgetInner()
     rules.forgetCounts()
   }
@@ -304,6 +312,26 @@ struct NodeKernel {
     try inside { try rules.load(plan.failover, watch) }
   }
 
+  /// Loads a script of `FlowRules` where the slices' devices are.
+  mutating func loadFlowRules(_ script: String) throws {
+    let watch = try watchInner()
+    var rules = rules
+    defer { self.rules = rules }
+    try inside { try rules.loadFlowRules(script, watch) }
+  }
+
+  /// Loads a table of `FlowRules` in the node's own network.
+  mutating func loadFlowTable(_ table: NFTable) throws {
+    if role == .node { try flowTable.load(table) }
+  }
+
+  /// Ends the connections that changed access rules no longer allow. Call it after `loadRules`.
+  mutating func endForbiddenConnections(_ plan: NodePlan) throws {
+    var sweeper = sweeper
+    try sweeper.follow(plan.borders) { try inside($0) }
+    self.sweeper = sweeper
+  }
+
   /// Whether `loadRules` has succeeded once. From then on nothing passes a device that no rule names.
   private(set) var hasLoadedRules = false
 
@@ -324,12 +352,12 @@ struct NodeKernel {
   /// Ends the UDP flows that have lost their target, or have another source address than the loaded rules would give them.
   mutating func forgetOutdatedFlows(_ plan: NodePlan) throws {
     for family in plan.flowTargets.families(after: flowTargets) {
-      try DatagramFlow.forget(among: DatagramFlow.listing(family), where: plan.flowTargets.outdates)
+      try TrackedFlow.forget(family, where: plan.flowTargets.outdates)
     }
     flowTargets = plan.flowTargets
     for family in plan.failover.families(after: failover) {
       try inside {
-        try DatagramFlow.forget(among: DatagramFlow.listing(family)) {
+        try TrackedFlow.forget(family) {
           plan.failover.outdates($0, after: failover)
         }
       }
@@ -339,7 +367,7 @@ struct NodeKernel {
       from: exchange(&members, with: plan.members), to: plan.members)
     {
       try inside {
-        try DatagramFlow.forget(among: DatagramFlow.listing(change.rules.family)) {
+        try TrackedFlow.forget(change.rules.family) {
           change.outdates(
             source: $0.source, destination: $0.destination, translated: $0.translated,
             target: $0.target)
@@ -379,6 +407,7 @@ struct NodeKernel {
   mutating func removeHostRules() throws {
     _ = try diversionTable.load(DiversionRules())
     try retryTable.load(RetryRules.empty)
+    try flowTable.load(FlowRules.emptyTable)
     try hostTable.load(HostRules.empty)
   }
 }

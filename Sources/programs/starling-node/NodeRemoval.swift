@@ -1,4 +1,5 @@
 import Base
+import ConnectionsIO
 import NodeHost
 import Nodes
 internal import POSIX
@@ -25,6 +26,7 @@ enum NodeRemoval {
     var kernel = NodeKernel(role: .node, options: options)
     attempt { try kernel.disconnect() }
     attempt { try kernel.removeHostRules() }
+    attempt { try Files.remove(kernel.sweeper.path) }
     let guards = RangeGuard(role: .node)
     attempt { try guards.release(try guards.held(), but: []) }
     let records = AttachmentFolder(options.stateFolder)

@@ -55,7 +55,7 @@ struct Starling: AsyncParsableCommand {
         name: "Look",
         subcommands: [
           Get.self, Describe.self, Status.self, Members.self, Conflicts.self, Log.self, Top.self,
-          Access.self,
+          Flows.self, Access.self,
           Dashboard.self,
         ]),
       CommandGroup(

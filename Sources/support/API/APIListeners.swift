@@ -78,7 +78,7 @@ public struct APIListeners: Sendable {
     }
   }
 
-  /// Health and metrics only, in the clear.
+  /// Health, metrics and the counts of nodes, in the clear.
   public func metrics(
     _ endpoint: IPEndpoint, maximumConnections: Int = 64,
     onListening: @escaping @Sendable (SocketAddress?) -> Void = { _ in }
@@ -87,6 +87,7 @@ public struct APIListeners: Sendable {
     return listener("metrics.listen", .plain(endpoint), clients, onListening) {
       let router = router("metrics")
       HealthRoutes(service: service, metrics: MetricsText(registry)).add(to: router)
+      NodeRoutes(service: service).add(to: router)
       return router
     }
   }

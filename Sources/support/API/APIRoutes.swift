@@ -162,6 +162,13 @@ struct APIRoutes: Sendable {
     v1.get("probe") { request, _ in
       try await answer(.probe(name: try request.query(allowing: "name")["name"] ?? ""))
     }
+    v1.get("flows") { request, _ in
+      let query = try request.query(
+        allowing: "slice", "cluster", "after", "namespace", "service", "failed")
+      guard let slice = query["slice"] else { throw APIProblem.badRequest("slice is missing.") }
+      return try await answer(
+        .flows(slice: slice, cluster: query["cluster"], after: query["after"], filter: query))
+    }
     v1.get("overview") { request, _ in
       try await answer(
         .overview(revision: try request.query(allowing: "revision")["revision"] ?? ""))

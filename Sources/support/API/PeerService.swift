@@ -25,6 +25,8 @@ public protocol PeerService: Sendable {
   func explain(_ subject: APIExplainSubject) async throws -> APIExplanation
   /// Returns a type of the module `Diagnosis`, as the request's case says.
   func diagnose(_ request: APIDiagnosisRequest) async throws -> any Encodable & Sendable
+  /// Takes a node's counts of connections. Throws unless the body has the secret of that node.
+  func takeCounts(_ body: [UInt8]) async throws
   func genesis() async throws -> APIGenesis
   func changeset(id: Digest) async throws -> APIChangeset
   /// The body of a push: one `SignedChangeset`, or a `ChangesetBatch` of at most 256. Returns when what
@@ -68,4 +70,6 @@ public enum APIDiagnosisRequest: Hashable, Sendable {
   case access
   /// This peer's `Overview`, unless the client has this revision.
   case overview(revision: String)
+  /// A `FlowPage` of a slice's members, or of one of them. `filter` has the parameters of a `FlowFilter`.
+  case flows(slice: String, cluster: String?, after: String?, filter: [String: String])
 }

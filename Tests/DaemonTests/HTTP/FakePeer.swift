@@ -97,6 +97,8 @@ final class FakePeer: PeerService {
     ["\(request)"]
   }
 
+  func takeCounts(_ body: [UInt8]) async throws { throw APIProblem.notFound("No nodes.") }
+
   func genesis() async throws -> APIGenesis {
     APIGenesis(
       id: id, name: "world", rootKeys: [], rootThreshold: 1, rootGrant: id, zones: [],

@@ -143,6 +143,8 @@ spec:
               type: object
               properties:
                 access: {description: Connections that the access filters have counted., type: object, x-kubernetes-map-type: atomic, additionalProperties: {type: integer, format: int64}}
+                connectionKey: {description: The SHA-256 of the secret with which the node's feed sends counts of connections to the peers., type: string, maxLength: 64}
+                connectionProblem: {description: Why the node's connections are not counted., type: string, maxLength: 512}
                 observedGeneration: {description: The generation that is in force on the node; 0 if the agent has applied none., type: integer, format: int64, minimum: 0}
                 tableGeneration: {description: Equal to observedGeneration while the node's feed reads NodeTables., type: integer, format: int64, minimum: 0}
                 probes:

@@ -204,6 +204,21 @@ metadata: {name: starling-gateway}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: starling-gateway}
 subjects: [{kind: ServiceAccount, name: starling-gateway, namespace: starling-system}]
 ---
+# Feeds send their counts of connections to the peers' Pods.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: starling-feeds, namespace: starling-system}
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: starling-feeds, namespace: starling-system}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: starling-feeds}
+subjects:
+  - {kind: ServiceAccount, name: starling-node, namespace: starling-system}
+  - {kind: ServiceAccount, name: starling-gateway, namespace: starling-system}
+---
 # No role of Starling lets users write Slices: in a cluster with a grant, that is the right to sign.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

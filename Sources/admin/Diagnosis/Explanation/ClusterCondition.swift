@@ -47,6 +47,9 @@ public struct ClusterCondition: Sendable {
   public var findings: [Finding] = []
   /// The chains of this host's firewall that drop the connections of the service in question.
   public var obstacles: [Finding] = []
+  /// The connections from this cluster to that service.
+  public var recentCalls: [RecentCalls] = []
+  public var failingCalls: [FailingCalls] = []
   /// Errors in the services file.
   public var inputProblems: [String] = []
   /// Services of this cluster that ask for an export and do not get it.

@@ -1,5 +1,6 @@
 internal import Base
 public import Kubernetes
+public import Operator
 public import Slices
 
 /// The Services of a Kubernetes cluster, which give ordinary names their meaning.
@@ -42,6 +43,11 @@ public struct ClusterServices: Sendable {
   /// Returns the tool that deploys a namespace.
   private(set) var tool: @Sendable (String) -> GitOpsTool? = { _ in nil }
 
+  /// Returns the operator's decision; `nil` for a Service that gets no endpoints of other clusters.
+  public var decision: @Sendable (ServiceName) -> NameDecision? = { _ in nil }
+  /// Returns the NetworkPolicies that are sure to shut a Service's Pods off from a range.
+  private(set) var closedPolicies: @Sendable (ServiceName, IPPrefix) -> [String] = { _, _ in [] }
+
   public init(domain: String? = nil, entry: @escaping @Sendable (ServiceName) -> Entry) {
     (self.domain, self.entry) = (domain, entry)
   }
@@ -71,6 +77,32 @@ public struct ClusterServices: Sendable {
       }
       return entry
     }
+    closedPolicies = { Self.policies(closing: $0, to: $1, in: objects) }
     tool = { objects[ObjectID(.namespaces, ObjectKey(name: $0))].flatMap(GitOpsTool.init) }
+  }
+
+  /// The Pods' labels are not watched, so the Service's selector stands for them.
+  private static func policies(
+    closing name: ServiceName, to range: IPPrefix, in objects: ClusterObjects
+  ) -> [String] {
+    let key = ObjectKey(namespace: name.namespace, name: name.name)
+    // Without node agents, the calls come from the gateways' Pods.
+    guard let labels = objects[ObjectID(.services, key)]?.spec["selector"]?.texts, !labels.isEmpty,
+      objects.all(.nodeNetworks).contains(where: { $0.spec["gateway"] == nil })
+    else { return [] }
+    var closing: [String] = []
+    for policy in objects.list(K8s.NetworkPolicy.self)
+    where policy.namespace == name.namespace && policy.limitsIngress {
+      let selector = policy.object.spec["podSelector"]
+      let wanted = selector?["matchLabels"]?.texts ?? [:]
+      guard wanted.allSatisfy({ labels[$0.key] ?? $0.value == $0.value }) else { continue }
+      if policy.sources.contains(where: { $0.overlaps(range) }) { return [] }
+      if wanted.keys.allSatisfy({ labels[$0] != nil }),
+        (selector?["matchExpressions"]?.array ?? []).isEmpty
+      {
+        closing.append(policy.name)
+      }
+    }
+    return closing
   }
 }

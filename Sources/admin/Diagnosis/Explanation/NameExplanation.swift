@@ -1,5 +1,6 @@
 internal import Base
 internal import Naming
+internal import Operator
 internal import Slices
 internal import Tunnel
 
@@ -64,9 +65,10 @@ extension Explanation {
     for slice in slices {
       explain(slice: slice.name, local)
       guard !hasFailed else { continue }
-      explain(service, in: slice, copy: known?.copy, local)
+      explain(service, in: slice, copy: known?.copy, isOrdinary: ordinary != nil, local)
       if let known { explainPaths(to: known, local) }
     }
+    explainCalls(local)
     if !hasFailed, labels.joined(separator: ".") == service.clustersetName,
       local.services?.entry(service).lacksAddress == true
     {
@@ -81,6 +83,26 @@ extension Explanation {
         .failed, title, "it is in no zone of this ClusterSet",
         fix: Self.advice(for: service, local))
     }
+  }
+
+  /// Adds the outcomes of real connections. On a host, the request that follows has the last word.
+  private mutating func explainCalls(_ local: ClusterCondition) {
+    let title = "no connections to other clusters keep failing"
+    for calls in local.failingCalls.prefix(8) {
+      let isDenied = [.accessRules, .membership].contains(calls.knownCause)
+      add(
+        local.services == nil || isDenied ? .warning : .failed, title,
+        ([calls.summary(from: local.cluster)] + calls.ends + [calls.reason].compactMap { $0 })
+          .joined(separator: "; "),
+        fix: "starling doctor")
+    }
+    guard local.failingCalls.isEmpty, local.recentCalls.contains(where: { $0.answered > 0 }) else {
+      return
+    }
+    let counts = local.recentCalls.prefix(8).map {
+      "\($0.answered) of \($0.answered + $0.refused + $0.unanswered) to \($0.to)"
+    }
+    add(.passed, title, "answered in the last minute: " + counts.joined(separator: ", "))
   }
 
   /// Adds a step if another slice has the service's namespace in this Kubernetes cluster, and so its names below `svc`.
@@ -138,8 +160,10 @@ extension Explanation {
     for finding in local.findings.bounded
     where FindingCode(rawValue: finding.code)?.stopsForwarding == true {
       let cure = finding.attributed(to: local.cluster)
+      // A chain can spare the client that asks, and the host's own programs pass none.
       add(
-        .failed, "each host of this cluster forwards packets",
+        finding.code == FindingCode.firewallDropsForwarding.rawValue ? .warning : .failed,
+        "each host of this cluster forwards packets",
         "\(finding.object): \(finding.message)",
         fix: cure.command.isEmpty ? cure.advice : cure.command)
     }
@@ -175,7 +199,8 @@ extension Explanation {
 
   /// Adds the steps from the exports to the endpoints in the answer.
   private mutating func explain(
-    _ service: ServiceName, in slice: SliceView, copy: String?, _ local: ClusterCondition
+    _ service: ServiceName, in slice: SliceView, copy: String?, isOrdinary: Bool,
+    _ local: ClusterCondition
   ) {
     let title = "\(service) is exported into slice \(slice.name)"
     explainLabels(slice, of: service.namespace, local)
@@ -199,8 +224,10 @@ extension Explanation {
       return explain(copy: export, of: imported, in: slice, local)
     }
     explainNamespace(of: imported, in: slice, local)
-    let selection = EndpointSelection(
-      imported, in: slice, reachability: local.reachability(in: slice))
+    // A Service chooses among the exports that have its ports, and its own Pods.
+    let selection =
+      (isOrdinary ? local.services?.decision(service)?.selection : nil)
+      ?? EndpointSelection(imported, in: slice, reachability: local.reachability(in: slice))
     let works = !selection.clusters.isEmpty
     for export in imported.exports {
       explain(export, slice, local, missing: works ? .warning : .failed)
@@ -342,7 +369,7 @@ extension Explanation {
     for problem in [probes.failure, probes.silence].compactMap({ $0 }) {
       add(
         .warning, "the endpoints of \(cluster) answer probes", problem,
-        fix: Cure(code: .probeFailing, cluster: cluster, facts: Facts()).advice)
+        fix: "starling doctor")
     }
     if reachability.drained.contains(cluster) {
       add(

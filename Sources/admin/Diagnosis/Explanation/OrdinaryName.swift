@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import Operator
 internal import Slices
 
 /// The name that Kubernetes gives a Service or one of its Pods: `web.shop.svc.cluster.local`, `web.shop.svc` or `web.shop`.
@@ -90,10 +91,24 @@ extension Explanation {
         .warning, title, "\(isLocal), because its namespace does not take part",
         fix: Self.joinAdvice(service.namespace, slice))
     case .own(isExported: true, span: nil), .own(_, span: "true"):
+      let decision = services.decision(service)
       if let found = local.warnings(about: service).first(where: \.isNotSpanning) {
         add(.warning, title, found.message, fix: "Correct that. \(other)")
+      } else if decision?.isNodeLocal == true {
+        add(
+          .warning, title, "\(isLocal), because it has internalTrafficPolicy: Local",
+          fix: "Set it to Cluster. \(other)")
+      } else if decision == nil {
+        add(.warning, title, "\(isLocal), by the peer's last plan", fix: "")
+      } else if decision?.selection == nil {
+        add(
+          .passed, title, "the Service \(service) gets the endpoints of any cluster that exports it"
+        )
       } else {
         add(.passed, title, "the Service \(service) also gets the endpoints of other clusters")
+      }
+      if decision?.hasOpenDoor == true {
+        add(.passed, "clients outside of the slice reach other clusters", "its front door is open")
       }
     case .own(_, let span?):
       add(.warning, title, "\(isLocal), because its annotation says \"\(span)\"", fix: annotate)

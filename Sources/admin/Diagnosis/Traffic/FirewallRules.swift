@@ -93,6 +93,11 @@ public struct FirewallRules: Sendable {
 
   public var isEmpty: Bool { chains.isEmpty }
 
+  /// Returns true if ufw keeps its own chains in this one's table (ufw-framework(8)).
+  func isOfUFW(_ chain: FirewallChain) -> Bool {
+    ["ufw", "ufw6"].contains { chains[chain.path.dropLast() + ["\($0)-user-input"]] != nil }
+  }
+
   /// Returns the chains that can drop a packet, ascending.
   public mutating func obstacles(for packet: Packet) -> [Obstacle] {
     let all =

@@ -55,7 +55,7 @@ public struct HostPaths: Sendable {
     var (out, seen): ([Finding], Set<FirewallChain>) = ([], [])
     func add(_ found: [FirewallRules.Obstacle], _ text: @autoclosure () -> String) {
       for obstacle in found where obstacle.isCertain && seen.insert(obstacle.chain).inserted {
-        out.append(Self.finding(obstacle, "drops \(text())"))
+        out.append(finding(obstacle, "drops \(text())"))
       }
     }
     for port in plan.served where service ?? port.service == port.service {
@@ -73,6 +73,37 @@ public struct HostPaths: Sendable {
           obstacles(from: own.contains(source) ? nil : source, to: port),
           "\(port.transport.rawValue) from \(source) to \(port.endpoint) in \(port.exporter), or its answers"
         )
+      }
+    }
+    return out
+  }
+
+  /// Returns one finding for each chain that certainly drops all calls of a guest, or those to one of its exported ports.
+  mutating func findings(of guests: Set<IPAddress>) -> [Finding] {
+    var (out, seen): ([Finding], Set<FirewallChain>) = ([], [])
+    for slice in slices.values.sorted(by: { $0.slice < $1.slice }) {
+      let far = Packet.End(slice.cidr, device: slice.device)
+      func isGuest(_ address: IPAddress) -> Bool {
+        guests.contains(address) && address.family == slice.cidr.network.family
+      }
+      let calls = slice.sources.filter(isGuest).prefix(32).map {
+        (Packet(from: end($0), to: far, .tcp, isTranslated: false), "from \($0) to the slice")
+      }
+      let served = slice.endpoints.filter { isGuest($0.target) }.prefix(32).flatMap { endpoint in
+        endpoint.ports.prefix(4).map { port in
+          (
+            Packet(
+              from: far, to: end(endpoint.target, port: port.targetPort), port.transport,
+              isTranslated: true),
+            "from the slice to \(IPEndpoint(endpoint.target, port: port.targetPort))"
+          )
+        }
+      }
+      for (packet, way) in served + calls {
+        for obstacle in rules.obstacles(for: packet) + rules.obstacles(for: packet.answer)
+        where obstacle.isCertain && seen.insert(obstacle.chain).inserted {
+          out.append(finding(obstacle, "drops \(packet.transport.rawValue) \(way), or its answers"))
+        }
       }
     }
     return out
@@ -108,16 +139,19 @@ public struct HostPaths: Sendable {
         facts: Facts(range: cidr, router: route(to: server.endpoint.address)?.source))
     }
     return obstacles(from: cidr, to: server, port).first.map {
-      Self.finding($0, "has a rule or policy that can drop connections to \(server.endpoint)")
+      finding($0, "has a rule or policy that can drop connections to \(server.endpoint)")
     }
   }
 
-  private static func finding(_ obstacle: FirewallRules.Obstacle, _ text: String) -> Finding {
+  private func finding(_ obstacle: FirewallRules.Obstacle, _ text: String) -> Finding {
     let (chain, isForwarded) = (obstacle.chain, obstacle.hook == .forward)
+    let blocks = slices.values.flatMap { $0.blocks.withTwins(in: $0.ipv6Cidr) }.sorted()
+    var facts = Facts(chain: chain, hook: obstacle.hook, blocks: Array(blocks.prefix(8)))
+    facts.firewall = rules.isOfUFW(chain) ? .ufw : nil
     return Finding(
       isForwarded ? .firewallDropsForwarding : .firewallDropsConnections, "chain/\(chain.path[2])",
       "the chain \(chain) \(text)",
-      facts: Facts(chain: chain, hook: obstacle.hook))
+      facts: facts)
   }
 
   private func route(to address: IPAddress) -> Route? {

@@ -107,35 +107,16 @@ public struct TrafficDiagnosis: Sendable {
       cause.message = "\(fact); \(cause.message)"
       return [(test.exporter, cause)]
     }
-    func finding(_ side: TrafficSide, _ evidence: String) -> Finding {
-      Finding(
-        .exportUnreachable, "service/\(test.service)", "\(fact); \(evidence)",
-        facts: Facts(side: side))
+    func finding(_ evidence: String) -> Finding {
+      Finding(.exportUnreachable, "service/\(test.service)", "\(fact); \(evidence)")
     }
     guard others.isEmpty else {
       let evidence = "it answers \(others.joined(separator: ", "))"
-      return clients.map { ($0, finding(.client, evidence)) }
+      return clients.map { ($0, finding(evidence)) }
     }
-    let isKubernetes = clusters[test.exporter]?.first?.isKubernetes == true
     let evidence =
       (served == nil ? "the endpoint is ready" : "it answers its own host")
       + (clients.count == 1 ? "; the cause can also be in \(clients[0])" : "")
-    return [(test.exporter, finding(isKubernetes ? .pods : .exporter, evidence))]
-  }
-}
-
-/// The side of a failed connection that the evidence points to. It selects the cure.
-enum TrafficSide: String {
-  case client, exporter, pods
-
-  var advice: String {
-    switch self {
-    case .client:
-      "Check this host's firewall and policy routing for the slice's range, and the exporter's rules and routes for this cluster's block."
-    case .exporter:
-      "Check this host's rules before routing, its policy routing, and the firewall of the server."
-    case .pods:
-      "Check that the Pod listens at the port, and that its NetworkPolicies allow the slice's range."
-    }
+    return [(test.exporter, finding(evidence))]
   }
 }

@@ -50,7 +50,7 @@ public struct FlowTargets: Hashable, Sendable {
     return Set(affected.map(\.network.family) + diverted)
   }
 
-  public func outdates(_ flow: DatagramFlow) -> Bool {
+  public func outdates(_ flow: TrackedFlow) -> Bool {
     let called = IPEndpoint(flow.destination, port: flow.port)
     if let range = closed[called] { return range.contains(flow.target) }
     if let gone = dropped[called] {

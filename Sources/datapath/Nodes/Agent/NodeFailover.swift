@@ -162,7 +162,7 @@ public struct NodeFailover: Hashable, Sendable {
   }
 
   /// Returns true if a flow has another target than a new one could get.
-  public func outdates(_ flow: DatagramFlow, after old: NodeFailover) -> Bool {
+  public func outdates(_ flow: TrackedFlow, after old: NodeFailover) -> Bool {
     let choice = TransportEndpoint(IPEndpoint(flow.destination, port: flow.port), .udp)
     let target = IPEndpoint(flow.target, port: flow.targetPort)
     if let wanted = targets(for: choice) { return !wanted.contains(target) }

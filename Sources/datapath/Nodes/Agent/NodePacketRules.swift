@@ -99,14 +99,28 @@ public enum NodePacketRules {
   static func access(_ document: NodeDocument, attachments: [Attachment]) -> AccessScript {
     var script = AccessScript(document.translates ? .gateway : .node)
     for slice in document.slices {
-      var filter = slice.access
-      for link in attachments where link.slice == slice.key {
-        filter?.add(link.address, toPod: "\(link.namespace)/\(link.pod)")
-      }
       let device = document.translates ? slice.tunnelDevice : slice.device
-      script.add(filter, slice: slice.name, device: device, blocks: slice.blocks)
+      script.add(
+        filter(slice, attachments), slice: slice.name, device: device, blocks: slice.blocks)
     }
     return script
+  }
+
+  private static func filter(_ slice: SlicePart, _ attachments: [Attachment]) -> AccessFilter? {
+    var filter = slice.access
+    for link in attachments where link.slice == slice.key {
+      filter?.add(link.address, toPod: "\(link.namespace)/\(link.pod)")
+    }
+    return filter
+  }
+
+  static func border(_ slice: SlicePart, _ attachments: [Attachment]) -> SliceBorder {
+    let links = attachments.filter { $0.slice == slice.key }
+    var out = SliceBorder(
+      cidr: slice.cidr, blocks: slice.blocks, members: slice.sources + links.map(\.address),
+      filter: filter(slice, attachments))
+    for link in links { out.pods[link.address] = "\(link.namespace)/\(link.pod)" }
+    return out
   }
 
   private static func family(_ slice: SlicePart) -> String {

@@ -13,6 +13,8 @@ public struct NodePlan: Hashable, Sendable {
   public var members: [MemberRules] = []
   /// The access filters, for the same namespace; empty without any.
   public var accessRules: AccessScript
+  /// The slices whose calls to other clusters leave from that namespace.
+  public var borders: [SliceBorder] = []
   /// The imports with an affinity, for the same namespace.
   public var sessionRules: NFTable
   public var flowTargets: FlowTargets
@@ -128,6 +130,13 @@ public struct NodePlan: Hashable, Sendable {
       members = document.slices.map { NodePacketRules.members($0, attachments) }
     }
     accessRules = NodePacketRules.access(inner, attachments: attachments)
+    if document.role == .node || document.translates {
+      borders = zip(document.slices, inner.slices).map { whole, admitted in
+        var border = NodePacketRules.border(admitted, attachments)
+        border.doors = Set(admitted.sources.dropFirst(whole.sources.count))
+        return border
+      }
+    }
     sessionRules = GatewayTranslation.sessions(document.translates ? document.slices : [])
     flowTargets = FlowTargets(document, stranded: stranded, failover: failover)
     link =

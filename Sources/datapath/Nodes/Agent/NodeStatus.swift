@@ -14,6 +14,8 @@ public struct NodeStatus: Hashable, Sendable {
   /// `AccessCounts.json` of this node.
   public var access: JSON?
   public var probes = ProbeResults()
+  /// The reason why connections are not counted.
+  public var countingProblem: String?
   /// See `NodeProbes.lost`.
   public var lostNodes: [String: [IPAddress]] = [:]
 
@@ -43,6 +45,7 @@ public struct NodeStatus: Hashable, Sendable {
     self.init(
       problem: json["problem"]?.string ?? "", unserved: json["unserved"]?.texts ?? [:],
       document: json["document"]?.string ?? "", access: json["access"])
+    countingProblem = json["countingProblem"]?.string
     probes = ProbeResults(json: json["probes"] ?? .null)
     for slice in json["lostNodes"]?.members ?? [] {
       lostNodes[slice.name] = (slice.value.array ?? []).compactMap { IPAddress($0.string ?? "") }
@@ -54,6 +57,7 @@ public struct NodeStatus: Hashable, Sendable {
     return .object([
       "problem": .string(problem), "unserved": .texts(unserved), "document": .string(document),
       "access": access, "probes": probes.outcomes.isEmpty ? nil : probes.json,
+      "countingProblem": countingProblem.map(JSON.string),
       "lostNodes": lost.isEmpty ? nil : .object(lost),
     ])
   }

@@ -18,6 +18,11 @@ extension K8s {
         + object.spec.items("egress").map { Rule(json: $0, peers: "to") }
     }
 
+    /// True if the policy isolates its Pods for ingress. That is the default of `policyTypes`.
+    public var limitsIngress: Bool {
+      object.spec["policyTypes"]?.array?.contains("Ingress") ?? true
+    }
+
     /// The addresses that ingress rules admit at some port. Selectors are not read.
     public var sources: [Block] {
       object.spec.items("ingress").map { $0.items("from") }.flatMap { peers in
@@ -36,6 +41,10 @@ extension K8s {
         guard let range = json["cidr"]?.string.flatMap({ IPPrefix($0) }) else { return nil }
         self.range = range
         exceptions = json.items("except").compactMap(\.string).compactMap { IPPrefix($0) }
+      }
+
+      public func overlaps(_ other: IPPrefix) -> Bool {
+        range?.overlaps(other) != false && !exceptions.contains { $0.contains(other) }
       }
 
       public func contains(_ address: IPAddress) -> Bool {

@@ -23,6 +23,9 @@ extension K8s {
       return object.spec["subdomain"]?.string.flatMap { $0.isEmpty ? nil : $0 }
     }
 
+    /// The name of the Pod's ServiceAccount, which the API server fills in (the admission plugin `ServiceAccount`).
+    public var serviceAccount: String { object.spec["serviceAccountName"]?.string ?? "default" }
+
     /// True if all containers have ended for good. The status keeps the addresses, but another Pod may have them now.
     public var isFinished: Bool {
       object.status["phase"] == "Succeeded" || object.status["phase"] == "Failed"

@@ -60,6 +60,8 @@ struct ClusterLayout: Sendable {
     pods = NodePods(namespace: namespace)
   }
 
+  mutating func agePods(now: Instant) { pods.age(now: now) }
+
   mutating func update(
     _ view: ClustersetView, isViewChanged: Bool, _ objects: ClusterObjects,
     changed: Changes<ObjectID>, namespaces current: [String: String]

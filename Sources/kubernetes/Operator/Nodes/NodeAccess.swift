@@ -13,6 +13,8 @@ struct NodeAccess: Sendable {
   /// The addresses of each Service that a rule names as a caller.
   private var addresses: [ServiceName: Set<IPAddress>] = [:]
   private var services: [IPAddress: Set<ServiceName>] = [:]
+  /// The groups of the ServiceAccounts that a rule names.
+  private var accounts: Set<String> = []
   /// True if the last update changed the filters that have all destinations.
   private(set) var hasOtherDestinations = false
 
@@ -31,6 +33,9 @@ struct NodeAccess: Sendable {
         compilers[slice.name] = AccessCompiler(withoutDestinations: slice, cluster: layout.cluster)
       }
       if old != compilers { out = .all }
+      accounts = Set(compilers.values.flatMap(\.rules.groups)).filter {
+        AccessRule.Source.account(of: $0) != nil
+      }
       examined = callingServices
       for service in addresses.keys where !examined.contains(service) {
         replace(service, with: nil)
@@ -60,7 +65,8 @@ struct NodeAccess: Sendable {
     Set(
       compilers.values.flatMap(\.rules.groups).compactMap { group in
         let parts = group.split(separator: "/").map { String($0) }
-        return parts.count == 2 ? ServiceName(namespace: parts[0], name: parts[1]) : nil
+        return parts.count == 2 && !accounts.contains(group)
+          ? ServiceName(namespace: parts[0], name: parts[1]) : nil
       })
   }
 
@@ -94,8 +100,15 @@ struct NodeAccess: Sendable {
       let own = pod.addresses.flatMap { services[$0] ?? [] }.filter {
         $0.namespace == key.namespace
       }
+      var groups = [key.namespace] + own.map(\.description)
+      if !accounts.isEmpty,
+        case let account = AccessRule.Source.group(ofAccount: pod.account, in: key.namespace),
+        accounts.contains(account)
+      {
+        groups.append(account)
+      }
       for address in pod.addresses + (pod.usesHostNetwork ? hosts(pod.node) : []) {
-        out[address, default: []].formUnion([key.namespace] + own.map(\.description))
+        out[address, default: []].formUnion(groups)
       }
     }
     return out

@@ -90,6 +90,8 @@ public struct NodeNetworkPlanner: Sendable {
     access.callers(layout.hosts.keys.flatMap(layout.pods.pods(on:))) { _ in [] }
   }
 
+  var pods: NodePods { layout.pods }
+
   private static func isReadable(_ objects: ClusterObjects) -> Bool {
     watched.allSatisfy { objects.isServed($0) && objects.isComplete($0) }
   }
@@ -142,6 +144,7 @@ public struct NodeNetworkPlanner: Sendable {
     let changed = exchange(&isStale, with: false) ? .all : changed
     if changed == .all { (actions, counts, removals) = ([:], [:], []) }
     let isViewChanged = changed == .all || plan.observation.hasSliceChanges
+    layout.agePods(now: now)
     let found = layout.update(
       plan.view, isViewChanged: isViewChanged, objects, changed: changed,
       namespaces: services.namespaces)

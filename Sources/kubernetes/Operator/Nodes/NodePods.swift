@@ -15,6 +15,9 @@ struct NodePods: Sendable {
     var namingService: String?
     /// `nil` unless the Pod is a node agent.
     var agent: Agent?
+    var account = ""
+    /// In milliseconds since 1970.
+    var createdAt: UInt64 = 0
   }
 
   typealias Entry = (key: ObjectKey, pod: Pod)
@@ -35,7 +38,8 @@ struct NodePods: Sendable {
     ["metadata", "labels", ObjectNames.component], ["spec", "nodeName"], ["spec", "hostNetwork"],
     ["status", "phase"], ["status", "podIP"], ["status", "podIPs"], ["spec", "hostname"],
     ["spec", "subdomain"], ["metadata", "labels", ObjectNames.program],
-    ["metadata", "labels", ObjectNames.readsTables],
+    ["metadata", "labels", ObjectNames.readsTables], ["spec", "serviceAccountName"],
+    ["metadata", "creationTimestamp"],
   ]
 
   /// The namespace in which gateways run.
@@ -48,6 +52,11 @@ struct NodePods: Sendable {
   private(set) var inHostNetwork: [ObjectKey: Pod] = [:]
   /// The Pod of each address. Pods in a node's network are left out.
   private var places: [IPAddress: ObjectKey] = [:]
+
+  /// The last Pods that have given up their addresses, in two generations of a minute and `departedLimit` each.
+  private var departed: (new: [IPAddress: Entry], old: [IPAddress: Entry]) = ([:], [:])
+  private var agedAt = Instant.zero
+  private static let departedLimit = 2_048
 
   init(namespace: String) {
     self.namespace = namespace
@@ -65,6 +74,25 @@ struct NodePods: Sendable {
     places[address].flatMap { key in pods[key].map { (key, $0.node) } }
   }
 
+  /// Returns the Pod that had an address at a recent time, in milliseconds since 1970. It may have ended since.
+  func owner(of address: IPAddress, at time: UInt64) -> Entry? {
+    let present = places[address].flatMap { key in pods[key].map { Entry(key, $0) } }
+    if let present, present.pod.createdAt <= time { return present }
+    return departed.new[address] ?? departed.old[address] ?? present
+  }
+
+  /// Forgets the Pods that ended too long ago for their connections to be reported still.
+  mutating func age(now: Instant) {
+    guard agedAt + .seconds(60) <= now else { return }
+    departed = ([:], agedAt + .seconds(120) <= now ? [:] : departed.new)
+    agedAt = now
+  }
+
+  func departedPod(_ key: ObjectKey) -> Pod? {
+    (departed.new.values.first { $0.key == key } ?? departed.old.values.first { $0.key == key })?
+      .pod
+  }
+
   /// Returns the nodes that have a Pod with one of these addresses.
   func nodes(with addresses: Set<IPAddress>) -> Set<String> {
     guard !addresses.isEmpty else { return [] }
@@ -80,7 +108,12 @@ struct NodePods: Sendable {
     if let old {
       byNode[old.node]?.remove(key)
       if byNode[old.node]?.isEmpty == true { byNode[old.node] = nil }
-      for address in old.addresses where places[address] == key { places[address] = nil }
+      for address in old.addresses where places[address] == key {
+        places[address] = nil
+        guard new?.addresses.contains(address) != true else { continue }
+        if departed.new.count >= Self.departedLimit { departed = ([:], departed.new) }
+        departed.new[address] = (key, old)
+      }
     }
     pods[key] = new
     if let new {
@@ -99,7 +132,8 @@ struct NodePods: Sendable {
     return Pod(
       node: node, addresses: object.addresses, usesHostNetwork: object.usesHostNetwork,
       isOptedOut: object.isOptedOut, gateway: gateway(object),
-      namingService: object.namingService, agent: agent(object))
+      namingService: object.namingService, agent: agent(object),
+      account: object.serviceAccount, createdAt: object.object.createdMilliseconds)
   }
 
   private func agent(_ object: K8s.Pod) -> Agent? {

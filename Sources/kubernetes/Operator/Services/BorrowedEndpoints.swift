@@ -54,6 +54,7 @@ struct BorrowedEndpoints {
   private(set) var desired: [DesiredObject] = []
   private(set) var diversions: [Diversion] = []
   private(set) var door: NodeDoor?
+  private(set) var decision = NameDecision()
   /// The Service's ports that no other cluster exports, such as `80/TCP`.
   private(set) var unmatched: [String] = []
   private(set) var statements: Set<EventRecorder.Statement> = []
@@ -86,7 +87,10 @@ struct BorrowedEndpoints {
       planHeadless()
     } else if input.own.internalTrafficPolicy != "Local" {
       for index in ports.indices { planPort(index) }
+    } else {
+      decision.isNodeLocal = true
     }
+    decision.hasOpenDoor = hasDoor && input.own.needsOwnPods == nil
     desired += endpointSlices
     planDoor()
   }
@@ -233,6 +237,7 @@ struct BorrowedEndpoints {
     let own =
       ready.isEmpty ? ownTargets(index) { $0.isTerminating && $0.isServing != false } : ready
     let current = selection(among: exports, own: ownEndpoints)
+    if !exports.isEmpty, decision.selection == nil { decision.selection = current }
     let selected = targets(of: current, among: exports, port)
     // A Pod exits before its kubelet reports that, so the slice's clients have to leave it while it terminates.
     let givesWay = ready.isEmpty && !canDivert && !input.own.isReachedFromOutside
@@ -358,6 +363,7 @@ struct BorrowedEndpoints {
           ["addressType": "IPv4", "endpoints": .array([])], owner: input.owner))
     }
     let selection = selection(among: remote, own: ownEndpoints)
+    decision.selection = selection
     for export in remote {
       let matches = ports.map { Self.match($0, in: export) }
       for endpoint in selection.endpoints(of: export.cluster, among: export.endpoints) {

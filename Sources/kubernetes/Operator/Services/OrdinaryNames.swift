@@ -51,6 +51,7 @@ struct OrdinaryNames: Sendable {
     var desired: [DesiredObject] = []
     var diversions: [Diversion] = []
     var door: NodeDoor?
+    var decision: NameDecision?
     var statements: Set<EventRecorder.Statement> = []
   }
 
@@ -306,6 +307,7 @@ struct OrdinaryNames: Sendable {
     (plan.desired, plan.diversions, plan.door) = (
       borrowed.desired, borrowed.diversions, borrowed.door
     )
+    plan.decision = borrowed.decision
     plan.statements.formUnion(borrowed.statements)
     guard isShared, !borrowed.unmatched.isEmpty else { return }
     notes.doesNotSpan(

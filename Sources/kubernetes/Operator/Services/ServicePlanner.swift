@@ -69,6 +69,7 @@ public struct ServicePlanner: Sendable {
   private(set) var diversions: [ServiceName: [Diversion]] = [:]
   /// What nodes do with the outside clients of users' Services.
   private(set) var doors: [ServiceName: NodeDoor] = [:]
+  private(set) var nameDecisions: [ServiceName: NameDecision] = [:]
   /// The time after the last `plan` at which a plan changes by itself.
   public private(set) var recheckAfter: Duration?
   /// False while some node may not read NodeTables, which have the front doors.
@@ -402,6 +403,7 @@ public struct ServicePlanner: Sendable {
       quotas: &quotas)
     diversions[service] = plan.diversions.isEmpty ? nil : plan.diversions
     doors[service] = plan.door
+    nameDecisions[service] = plan.decision
     if !plan.statements.isEmpty { statements[service, default: []].formUnion(plan.statements) }
     return plan
   }

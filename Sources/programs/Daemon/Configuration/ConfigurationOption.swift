@@ -111,17 +111,23 @@ public struct ConfigurationOption: Hashable, Sendable {
     ),
     .init(
       "metrics.listen", .optional(.endpoint), "127.0.0.1:7480",
-      "Address for /metrics, /healthz and /readyz over HTTP; empty: off."),
+      "Address for /metrics, /healthz, /readyz and the nodes' counts of connections, over HTTP; empty: off."
+    ),
     .init(
       "traces.url", .optional(.url), "",
       "URL of an OTLP/HTTP collector for traces of changes; empty: off."),
+    .init(
+      "flows.logLinesPerSecond", .integer(0...10_000), 0,
+      "Limit of the flow log, which writes connections to other clusters to standard output as JSON; 0: off."
+    ),
     .init(
       "log.level", .choice(["trace", "debug", "info", "notice", "warning", "error", "critical"]),
       "info", "Lowest level that is logged to standard error."),
     .init("log.format", .choice(["text", "json"]), "text", "Log format, one line for each entry."),
     .init(
       "platform", .choice(["none", "standalone", "kubernetes"]), "none",
-      "What to manage: nothing (control plane only), this host, or a Kubernetes cluster."),
+      "What to manage: nothing (control plane only), this host, or a Kubernetes cluster. Setting standalone.services or standalone.dns.listen implies standalone."
+    ),
     .init(
       "standalone.services", .optional(.path(limit: pathLimit)), "",
       "YAML file of services and workloads. Changes apply at once."),

@@ -95,6 +95,8 @@ public struct DaemonConfiguration: Hashable, Sendable {
   public var api: API
   public var metricsListen: IPEndpoint?
   public var tracesURL: String?
+  /// 0 turns the flow log off.
+  public var flowLinesPerSecond: Int
   /// A level's name as swift-log spells it.
   public var logLevel: String
   public var logFormat: StandardErrorLog.Format
@@ -121,7 +123,14 @@ public struct DaemonConfiguration: Hashable, Sendable {
     ProcessInfo.processInfo.environment["HOSTNAME"] ?? ProcessInfo.processInfo.hostName
 
   public init(_ loader: ConfigurationLoader) throws(ConfigurationErrors) {
-    let settings = try loader.settings()
+    var settings = try loader.settings()
+    if settings["platform"]?.source == .standard,
+      let cause = ["standalone.services", "standalone.dns.listen"].compactMap({ settings[$0] })
+        .first(where: { $0.value != "" && $0.value != [] })
+    {
+      settings["platform"] = cause
+      settings["platform"]?.value = "standalone"
+    }
     let read = Reader(settings: settings)
     dataDir = read.text("dataDir") ?? ""
     cluster = read.text("cluster")
@@ -139,6 +148,7 @@ public struct DaemonConfiguration: Hashable, Sendable {
       trustsLoopback: read.text("api.unsignedReads") == "loopback")
     metricsListen = read.endpoint("metrics.listen")
     tracesURL = read.text("traces.url")
+    flowLinesPerSecond = read.integer("flows.logLinesPerSecond")
     logLevel = read.text("log.level") ?? "info"
     logFormat = read.text("log.format").flatMap(StandardErrorLog.Format.init) ?? .text
     platform = read.text("platform").flatMap(Platform.init) ?? .none

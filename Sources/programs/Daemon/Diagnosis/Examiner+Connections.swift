@@ -1,6 +1,8 @@
 internal import Base
+internal import Connections
 internal import Diagnosis
 internal import DiagnosisIO
+internal import POSIX
 internal import Slices
 internal import Tunnel
 
@@ -43,6 +45,15 @@ extension Examiner {
         $0.state == .established && $0.loss ?? 0 < 0.2
           && $0.roundTripTime ?? .zero < .milliseconds(600)
       }.map { [$0.slice, $0.cluster] })
+  }
+
+  /// Returns the connections of workloads that keep failing. The answers of the last moment may show that they work again.
+  func failingCalls() async -> [FailingCalls] {
+    guard let platform, !platform.connections.ledger.failing(now: SystemClock.instant).isEmpty
+    else { return [] }
+    try? await Task.sleep(for: .milliseconds(2 * PacketLog.delayMilliseconds))
+    await platform.collectConnections()
+    return platform.connections.ledger.failing(now: SystemClock.instant)
   }
 
   /// Repeats this host's connections, and examines its own servers.

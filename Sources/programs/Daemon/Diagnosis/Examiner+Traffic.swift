@@ -112,6 +112,17 @@ extension Examiner {
       out.sent["\(bytes.slice)/\(bytes.service)"] = bytes.sent
       out.received["\(bytes.slice)/\(bytes.service)"] = bytes.received
     }
+    let calls =
+      platform?.connections.ledger.recentCalls(now: SystemClock.instant) {
+        slices.contains($0.slice)
+      }
+      ?? []
+    (out.calls, out.callsLeftOut) = ([], max(0, calls.count - RecentCalls.limit))
+    if !calls.isEmpty {
+      var local = await condition()
+      local.services = await platform?.services()
+      out.calls = local.explaining(calls.prefix(RecentCalls.limit))
+    }
     if platform?.hostSlices == nil {
       out.refreshSeconds = TunnelReports.interval.milliseconds / 1000
     }

@@ -79,6 +79,7 @@ struct Examiner: Sendable {
     let found = await own
     out.findings =
       found + (traffic?.obstacles() ?? []).filter { !found.contains(where: $0.isAlike) }
+    out.failingCalls = await failingCalls()
     describeGateways(in: &out, view)
     out.silentGateways = gateways.silentGateways
     await describeContacts(in: &out)
@@ -94,7 +95,11 @@ struct Examiner: Sendable {
 
   /// The findings that need no other peer. See `Platform.findings` for the parameter.
   func findings(isThorough: Bool) async -> [Finding] {
-    guard let platform else { return await process() }
+    guard let platform else {
+      let isIdle = configuration.platform == .none
+      return await process()
+        + (isIdle ? SliceDiagnosis.withoutDataPath(view(), cluster: cluster) : [])
+    }
     async let host = platform.findings(isThorough: isThorough)
     async let own = process()
     let slices = SliceDiagnosis.own(

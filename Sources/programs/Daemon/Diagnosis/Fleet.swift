@@ -14,8 +14,8 @@ internal import Slices
 final class Fleet: Sendable {
   let examiner: Examiner
 
-  /// A question's body is its name, and the answer is JSON. It has no parameters.
-  private enum Question: String { case report, traffic, verify, activity, access }
+  /// A question's body is its name and its parameters, with spaces between. The answer is JSON.
+  private enum Question: String { case report, traffic, verify, activity, access, flows }
 
   private let ownReport = Throttle<PeerReport>()
   private let ownTraffic = Throttle<TrafficReport>()
@@ -30,19 +30,22 @@ final class Fleet: Sendable {
   init(_ examiner: Examiner) {
     self.examiner = examiner
     engine.answerQueries { [weak self] cluster, body in
-      guard let question = Question(rawValue: String(decoding: body, as: UTF8.self)) else {
+      let words = String(decoding: body.prefix(1_024), as: UTF8.self).split(separator: " ")
+      guard let question = words.first.flatMap({ Question(rawValue: String($0)) }) else {
         return nil
       }
-      return await self?.answer(question, for: cluster)
+      return await self?.answer(question, words.dropFirst().map(String.init), for: cluster)
     }
   }
 
-  func diagnose(_ request: APIDiagnosisRequest) async -> any Encodable & Sendable {
+  func diagnose(_ request: APIDiagnosisRequest) async throws -> any Encodable & Sendable {
     switch request {
     case .doctor: return await allReports.run { await self.doctor() }
     case .verify: return await allProbes.run { await self.verify() }
     case .activity: return await allActivity.run { await self.activity() }
     case .access: return await access()
+    case .flows(let slice, let cluster, let cursor, let filter):
+      return try await flows(of: slice, from: cluster, after: cursor, FlowFilter(filter))
     case .probe(let name): return await examiner.probe(name)
     case .overview(let revision): return await examiner.overview(unless: revision)
     }
@@ -50,12 +53,22 @@ final class Fleet: Sendable {
 
   // MARK: Answering
 
-  private func answer(_ question: Question, for reader: String) async -> [UInt8]? {
+  private func answer(_ question: Question, _ parameters: [String], for reader: String) async
+    -> [UInt8]?
+  {
     let receivedAt = Double(SystemClock.now.wallMilliseconds)
     let slices = examiner.platform?.view?.slices(of: examiner.cluster) ?? []
     let shared = Set(slices.filter { $0.member(reader) != nil }.map(\.name))
     switch question {
     case .activity: return Self.json(await examiner.activity(in: shared))
+    case .flows:
+      guard let slice = parameters.first, shared.contains(slice),
+        let ledger = examiner.platform?.connections.ledger
+      else { return nil }
+      let pairs = parameters.dropFirst().map { $0.split(separator: "=") }.filter { $0.count == 2 }
+      let query = Dictionary(pairs.map { (String($0[0]), String($0[1])) }) { first, _ in first }
+      return Self.json(
+        ledger.flows(of: slice, after: query["after"].flatMap { Int64($0) }, FlowFilter(query)))
     case .access:
       var report = await ownAccess.run { await self.examiner.access() }
       report.rules.removeAll { !shared.contains($0.slice) }
@@ -74,6 +87,9 @@ final class Fleet: Sendable {
         reader == examiner.cluster ? $0 : $0.redacted(sharing: shared, of: slices.count)
       }
       report.connections?.removeAll { !shared.contains($0.slice) }
+      report.failingCalls = report.failingCalls?.map {
+        shared.contains($0.slice) ? $0 : $0.redacted
+      }
       // The reader chooses its own addresses, and could scan the ports of this site with them.
       report.failedPaths[FindingCode.gossipTCPBlocked.rawValue]?.removeAll { $0 == reader }
       (report.receivedAt, report.answeredAt) = (
@@ -97,9 +113,12 @@ final class Fleet: Sendable {
 
   /// Asks all peers at once, this one too, and does not wait for those that gossip has given up.
   ///
-  /// - Parameter nodes: the short IDs of the peers to ask; `nil`: all.
+  /// - Parameters:
+  ///   - nodes: the short IDs of the peers to ask; `nil`: all.
+  ///   - parameters: returns those for the peer with a short ID.
   private func ask<Value: Decodable & Sendable>(
-    _ question: Question, for type: Value.Type, timeout: Duration, only nodes: Set<String>? = nil
+    _ question: Question, for type: Value.Type, timeout: Duration, only nodes: Set<String>? = nil,
+    parameters: @escaping @Sendable (String) -> [String] = { _ in [] }
   ) async -> [Reply<Value>] {
     let start = SystemClock.instant
     let peers = try? await engine.read { peer in
@@ -111,10 +130,12 @@ final class Fleet: Sendable {
       .concurrentMap {
         [self] peer, isPresent in
         var body: [UInt8]?
+        let words = parameters(peer.id.short)
         if peer.id == engine.nodeID {
-          body = await answer(question, for: peer.cluster)
+          body = await answer(question, words, for: peer.cluster)
         } else if isPresent {
-          body = await engine.query(peer.id, Array(question.rawValue.utf8), timeout: timeout)
+          let text = ([question.rawValue] + words).joined(separator: " ")
+          body = await engine.query(peer.id, Array(text.utf8), timeout: timeout)
         }
         // The project's own parser bounds the depth.
         let value = body.flatMap {
@@ -179,7 +200,7 @@ final class Fleet: Sendable {
     let common = await examiner.grantFindings() + slices + (state ?? [])
     return DoctorReport(
       peers: members.count, answered: members.count { $0.report != nil },
-      findings: fleet.findings + traffic + common)
+      findings: CallDiagnosis(members, view: view).completing(fleet.findings + traffic) + common)
   }
 
   /// Asks both ends of each connection that failed for a second test.
@@ -260,6 +281,50 @@ final class Fleet: Sendable {
     }
   }
 
+  /// Only a member's peer may read a slice, and the other members check that too.
+  private func flows(
+    of slice: String, from cluster: String?, after cursor: String?, _ filter: FlowFilter
+  ) async throws
+    -> FlowPage
+  {
+    for (key, value) in filter.parameters
+    where !value.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).allSatisfy({
+      NameRules.isLabel(String($0))
+    }) {
+      throw APIProblem.badRequest("\(key) is not a valid name.")
+    }
+    guard let known = await examiner.view().slices[slice] else {
+      throw APIProblem.notFound(
+        "No slice is named \(slice.printable(limit: 63)).", fix: "See `starling get slices`.")
+    }
+    guard known.member(examiner.cluster) != nil else {
+      throw APIProblem(
+        code: "notAMember", status: 403, title: "Not a member of the slice",
+        detail: "Cluster \(examiner.cluster) may not read the flows of slice \(slice).",
+        fix: "Ask a peer of one of its members.")
+    }
+    let members = Set(known.members.map(\.cluster).filter { cluster ?? $0 == $0 })
+    guard !members.isEmpty else {
+      throw APIProblem.notFound(
+        "Slice \(slice) has no member \((cluster ?? "").printable(limit: 63)).")
+    }
+    let nodes = try await engine.read {
+      Set($0.admitted.values.filter { members.contains($0.cluster) }.map(\.id.short))
+    }
+    guard nodes.count <= FlowPage.peerLimit else {
+      throw APIProblem.badRequest(
+        "Slice \(slice) has more than \(FlowPage.peerLimit) peers.",
+        fix: "Name one member with --cluster.")
+    }
+    let positions = FlowPage.positions(in: cursor ?? "")
+    let replies = await ask(.flows, for: FlowBuffer.Part.self, timeout: .seconds(2), only: nodes) {
+      [slice] + (positions[$0].map { ["after=\($0)"] } ?? [])
+        + filter.parameters.map { "\($0.key)=\($0.value)" }
+    }
+    return FlowPage(
+      replies.map { ($0.peer.cluster, $0.peer.id.short, $0.value) }, slice: slice, after: cursor)
+  }
+
   private func activity() async -> [Activity] {
     var out: [Activity] = []
     let replies = await ask(.activity, for: Activity.self, timeout: .seconds(1))
@@ -269,6 +334,9 @@ final class Fleet: Sendable {
       activity.cluster = cluster
       activity.down = known.intersection(activity.down).sorted()
       activity.deadTunnels = activity.deadTunnels?.filter { known.contains($0.key) }
+      activity.calls = activity.calls.map {
+        $0.prefix(RecentCalls.limit).filter { known.contains($0.to) }
+      }
       out.append(activity)
     }
     return out

@@ -1,5 +1,6 @@
 public import API
 internal import Base
+internal import Connections
 internal import Diagnosis
 internal import DiagnosisIO
 internal import Host
@@ -14,7 +15,18 @@ extension PeerHost {
       return PeerDiagnosis.notJoined(
         node: key.nodeID.short, cluster: status.cluster, reason: status.detail)
     }
-    return await (try fleet()).diagnose(request)
+    return try await fleet().diagnose(request)
+  }
+
+  public func takeCounts(_ body: [UInt8]) async throws {
+    guard let json = try? JSON(parsing: body) else {
+      throw APIProblem.badRequest("The body is not JSON.")
+    }
+    guard await current?.platform?.take(NodeReport(json)) == true else {
+      throw APIProblem(
+        code: "unknownNode", status: 403, title: "Not a node of this cluster",
+        detail: "No NodeNetwork has the key of this secret.")
+    }
   }
 
   func fleet() throws -> Fleet {

@@ -2,6 +2,7 @@ public import API
 internal import Base
 internal import Diagnosis
 internal import DiagnosisIO
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication
@@ -31,6 +32,11 @@ extension PeerHost {
       let known = ResolvedService(name, in: local)
       if let service = known?.service.service {
         local.obstacles = await examiner.trafficExamination()?.obstacles(for: service) ?? []
+        if let ledger = examiner.platform?.connections.ledger {
+          let now = SystemClock.instant
+          local.failingCalls = ledger.failing(now: now, service: service)
+          local.recentCalls = ledger.recentCalls(now: now) { $0.service == service }
+        }
       }
       var out = APIExplanation(Explanation(name: name, in: local))
       out.target = known.map { target($0, examiner) }
@@ -57,9 +63,7 @@ extension PeerHost {
     out.isConfirmed = try await examiner.engine.read { $0.isConfirmed }
     guard let platform = examiner.platform else { return out }
     out.namingProblem = platform.namingProblem
-    if let objects = await platform.objects() {
-      out.services = ClusterServices(objects, domain: SystemResolver.setup.clusterDomain)
-    }
+    out.services = await platform.services()
     (out.inputProblems, out.refusals) = (platform.inputProblems, await platform.refusals())
     (out.failedSlices, out.gatewayProblem) = (platform.failedSlices, platform.gatewayProblem)
     let waiting = platform.waiting.map { waiting in

@@ -18,6 +18,13 @@ extension KubernetesPlatform {
 
   func objects() async -> ClusterObjects? { await connection.watch.objects }
 
+  func services() async -> ClusterServices? {
+    guard let objects = await objects() else { return nil }
+    var out = ClusterServices(objects, domain: SystemResolver.setup.clusterDomain)
+    out.decision = { [decisions = await executor.nameDecisions] in decisions[$0] }
+    return out
+  }
+
   func access() async -> (counts: AccessCounts, callers: Callers) {
     let reports = await connection.watch.objects?.all(.nodeNetworks).compactMap {
       $0.status["access"]

@@ -21,11 +21,13 @@ internal import TunnelIO
 final class KubernetesPlatform: Platform {
   let passes: PassRunner
   let dns: DNSServer
+  let connections: ConnectionBook
   let configuration: DaemonConfiguration
   let namespace: String
   let connection: ClusterConnection
   let executor: OperatorExecutor
   let engine: PeerEngine
+  let waitingReports = Atomic(0)
   private let store: ChangesetStore
   private let registry: MetricsRegistry
   private let vault: IdentityVault?
@@ -42,6 +44,8 @@ final class KubernetesPlatform: Platform {
     self.engine = engine
     self.store = store
     self.registry = registry
+    connections = ConnectionBook(
+      cluster: engine.identity.cluster, logLinesPerSecond: configuration.flowLinesPerSecond)
     let options = configuration.kubernetes
     let access = try options.access()
     let transport = APITransport(access)

@@ -1,5 +1,7 @@
 internal import Base
+internal import Connections
 internal import Controller
+internal import Diagnosis
 internal import Identity
 internal import Kubernetes
 internal import KubernetesIO
@@ -57,6 +59,13 @@ actor OperatorExecutor: PassExecutor {
   var refusals: [ServiceExportReconciler.Refusal] { core.refusals }
   var warnings: [EventRecorder.Statement] { core.warnings + signer.warnings }
   var callers: Callers { core.callers }
+  var nameDecisions: [ServiceName: NameDecision] { core.nameDecisions }
+
+  func callers(in report: NodeReport, on node: String?) -> [ConnectionCounts.Kind: ConnectionLedger
+    .Caller]
+  {
+    core.callers(in: report, on: node)
+  }
 
   func prepare() async -> [Controller.Input] {
     var answers: [Controller.Input] = []

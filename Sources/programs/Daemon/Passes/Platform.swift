@@ -1,4 +1,5 @@
 internal import Base
+internal import Connections
 internal import Diagnosis
 internal import Host
 internal import Kubernetes
@@ -32,6 +33,14 @@ protocol Platform: Sendable {
   var hostSlices: [NodeSlice]? { get }
   /// The traffic of this cluster's exports, one element for each gateway and service.
   var serviceBytes: [ServiceBytes] { get }
+  /// The connections from this cluster to others.
+  var connections: ConnectionBook { get }
+  /// Adds those that have just ended, if the peer counts them itself.
+  func collectConnections() async
+  /// Adds those that a node has counted. Returns false for a sender that is not known.
+  func take(_ report: NodeReport) async -> Bool
+  /// Returns the Services with the operator's decisions; `nil` outside of Kubernetes.
+  func services() async -> ClusterServices?
   /// Examines the host or the Kubernetes cluster.
   ///
   /// - Parameter isThorough: also contacts endpoints, nodes and the API server.
@@ -71,6 +80,9 @@ extension Platform {
   func objects() async -> ClusterObjects? { nil }
   func redundancy(admitted: Int) async -> RedundancyDiagnosis? { nil }
   func followAddresses() {}
+  func collectConnections() async {}
+  func take(_ report: NodeReport) async -> Bool { false }
+  func services() async -> ClusterServices? { nil }
 
   /// Adds the metrics of the name server and the gateways.
   func setCommonMetrics(in registry: MetricsRegistry) {
@@ -79,6 +91,7 @@ extension Platform {
         "starling_dns_answers_total", help: "DNS messages by outcome.", labels: ["outcome": outcome]
       ).raise(to: count)
     }
+    connections.setMetrics(in: registry)
     TunnelMetrics.set(all: gatewayStatuses, in: registry)
   }
 }

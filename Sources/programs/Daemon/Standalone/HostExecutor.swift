@@ -20,6 +20,7 @@ final class HostExecutor: PassExecutor {
 
   let configuringActivity = "changing the host's routes and packet rules"
   let prober: HostProber
+  let connections: HostConnections
   private let gateways: StandaloneGateways
   private let host: HostKeeper
   private let packetRules: PacketRules
@@ -29,8 +30,9 @@ final class HostExecutor: PassExecutor {
 
   init(
     _ planner: HostPlanner, gateways: StandaloneGateways, host: HostKeeper, rules: PacketRules,
-    logger: Logger
+    connections: HostConnections, logger: Logger
   ) {
+    self.connections = connections
     self.planner = Mutex(planner)
     self.gateways = gateways
     self.host = host
@@ -82,9 +84,11 @@ final class HostExecutor: PassExecutor {
       wanted.gateway, plan.view, wanted.needs, doubt: plan.doubt)
     let hostFailure = await host.keep(wanted.needs)
     let isLoaded = await packetRules.load(wanted.rules)
+    let sweepFailure = await connections.follow(
+      packetRules.inForce.values.sorted { $0.slice < $1.slice })
     var outcome = HostPlanner.Outcome(loaded: packetRules.inForce)
     (outcome.ruleFailures, outcome.hasLoadFailed) = (packetRules.failures, !isLoaded)
-    (outcome.hostFailure, outcome.gateways) = (hostFailure, tunnels)
+    (outcome.hostFailure, outcome.gateways) = (hostFailure ?? sweepFailure, tunnels)
     outcome.gateways.lagging = gateways.countLagging()
     outcome.probes = prober.follow(isLoaded ? wanted.probes : HostProbes())
     return [.configured(wanted.report(outcome))]

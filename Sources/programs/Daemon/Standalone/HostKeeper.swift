@@ -1,4 +1,5 @@
 internal import Base
+internal import Connections
 internal import Host
 internal import Logging
 internal import Netlink
@@ -143,7 +144,7 @@ actor HostKeeper {
     logger.notice("deleted the packet rules of slices that are gone")
   }
 
-  static let removal = NodeRules.removal + GuardTable.removal
+  static let removal = NodeRules.removal + GuardTable.removal + FlowRules.removal
 
   /// Without the record, as after the loss of the data directory, the filter still names the links that forward.
   private func recoverSwitches(_ names: [UInt32: String]) async throws {

@@ -29,7 +29,10 @@ enum HostKernel {
   static func tables() throws(SystemError) -> [String] {
     let replies = try NetlinkSocket(.netfilter).request(NFBaseChain.listing, "cannot read nftables")
     let present = Set(NFBaseChain.all(in: replies).map { $0.path.prefix(2).joined(separator: " ") })
-    return [NodeRules.table, "inet \(AccessScript.table)", GuardTable.table].filter(
+    return [
+      NodeRules.table, "inet \(AccessScript.table)", GuardTable.table,
+      "inet \(NodeRules.flowTable)",
+    ].filter(
       present.contains)
   }
 

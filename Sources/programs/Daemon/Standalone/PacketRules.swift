@@ -79,7 +79,7 @@ final class PacketRules: Sendable {
       from: old.values.flatMap(\.memberRules), to: new.values.flatMap(\.memberRules))
     {
       do {
-        try DatagramFlow.forget(among: DatagramFlow.listing(change.rules.family)) {
+        try TrackedFlow.forget(change.rules.family) {
           change.outdates(
             source: $0.source, destination: $0.destination, translated: $0.translated,
             target: $0.target)

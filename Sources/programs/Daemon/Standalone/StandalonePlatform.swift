@@ -22,6 +22,7 @@ internal import TunnelIO
 final class StandalonePlatform: Platform {
   let passes: PassRunner
   let dns: DNSServer
+  let connections: ConnectionBook
   private let configuration: DaemonConfiguration
   private let engine: PeerEngine
   private let store: ChangesetStore
@@ -75,7 +76,12 @@ final class StandalonePlatform: Platform {
       cluster: identity.cluster,
       clients: configuration.standalone.dnsClients == "all" ? .all : .workloads,
       inherited: rules.inherited)
-    executor = HostExecutor(planner, gateways: gateways, host: host, rules: rules, logger: logger)
+    connections = ConnectionBook(
+      cluster: identity.cluster, logLinesPerSecond: configuration.flowLinesPerSecond)
+    executor = HostExecutor(
+      planner, gateways: gateways, host: host, rules: rules,
+      connections: HostConnections(connections, dataDirectory: configuration.dataDir),
+      logger: logger)
     passes = PassRunner(
       engine: engine, store: store, dns: dns, servers: configuration.standalone.dnsListen,
       watchdog: watchdog, logger: logger)
@@ -106,7 +112,10 @@ final class StandalonePlatform: Platform {
       self?.gateways.reopen()
       Task { await self?.check() }
     }
-    state.withLock { $0.timers = [polls, check] }
+    let counting = loop.scheduleRepeatedTask(initialDelay: .zero, delay: Self.hostInterval) {
+      [weak self] _ in Task { await self?.collectConnections() }
+    }
+    state.withLock { $0.timers = [polls, check, counting] }
     registry.collect { [weak self] in self?.setCommonMetrics(in: $0) }
   }
 
@@ -117,6 +126,7 @@ final class StandalonePlatform: Platform {
     }
     await passes.stop()
     await executor.prober.stop()
+    await executor.connections.stop()
     await dns.stop()
     gateways.stop()
     // Gateways of their own carry traffic on meanwhile.
@@ -146,6 +156,7 @@ final class StandalonePlatform: Platform {
     var diagnosis = await host.examine(isThorough: isThorough)
     diagnosis.fileProblems = state.withLock { $0.fileProblems }.map(\.description)
     diagnosis.failedChecks = executor.prober.failedChecks
+    diagnosis.countingProblem = await executor.connections.problem
     diagnosis.probeProblem = executor.prober.problem
     return diagnosis.findings
   }
@@ -155,6 +166,8 @@ final class StandalonePlatform: Platform {
       parsing: Array(CommandRunner.run("nft", AccessCounts.listing).utf8), limits: .page)
     return (AccessCounts(listing: listing ?? .null), executor.services.callers)
   }
+
+  func collectConnections() async { await executor.connections.report(in: view, executor.services) }
 
   func refusals() -> [ServiceExportReconciler.Refusal] {
     executor.refusals
@@ -228,6 +241,7 @@ final class StandalonePlatform: Platform {
     if executor.hasNetworkChanged { passes.wake() }
     await dns.followAddresses()
     await host.check()
+    await executor.connections.check()
     guard rules.areLost() else { return }
     logger.warning("another program changed the packet rules; restoring them")
     passes.wake()

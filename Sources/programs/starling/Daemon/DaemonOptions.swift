@@ -18,6 +18,7 @@ struct DaemonOptions: ParsableArguments {
   @Option(help: help("api.unsignedReads")) var apiUnsignedReads: String?
   @Option(help: help("metrics.listen")) var metricsListen: String?
   @Option(help: help("traces.url")) var tracesUrl: String?
+  @Option(help: help("flows.logLinesPerSecond")) var flowsLogLinesPerSecond: String?
   @Option(help: help("log.level")) var logLevel: String?
   @Option(help: help("log.format")) var logFormat: String?
   @Option(help: help("platform")) var platform: String?
@@ -68,7 +69,7 @@ struct DaemonOptions: ParsableArguments {
       "api.maximumConnections": apiMaximumConnections,
       "api.pushesPerMinute": apiPushesPerMinute, "api.unsignedReads": apiUnsignedReads,
       "metrics.listen": metricsListen,
-      "traces.url": tracesUrl,
+      "traces.url": tracesUrl, "flows.logLinesPerSecond": flowsLogLinesPerSecond,
       "log.level": logLevel, "log.format": logFormat, "platform": platform,
       "standalone.services": standaloneServices,
       "standalone.dns.listen": joined(standaloneDnsListen),

@@ -112,10 +112,14 @@ public final class MetricsRegistry: Sendable {
 
   /// Sets all series of a gauge at once, so that those of clusters and services that are gone end.
   ///
-  /// - Parameter rows: the values of the labels with the gauge's value. Those after 20 times `seriesLimit` are left out.
-  public func replace(_ name: String, help: String, labels: [String], _ rows: [([String], Double)])
-  {
-    var family = Family(kind: .gauge, help: help, labels: labels, bounds: [])
+  /// - Parameters:
+  ///   - isCounter: true if no value ever falls.
+  ///   - rows: the values of the labels with the gauge's value. Those after 20 times `seriesLimit` are left out.
+  public func replace(
+    _ name: String, help: String, labels: [String], isCounter: Bool = false,
+    _ rows: [([String], Double)]
+  ) {
+    var family = Family(kind: isCounter ? .counter : .gauge, help: help, labels: labels, bounds: [])
     for (values, value) in rows.prefix(seriesLimit * 20) {
       let gauge = Gauge()
       gauge.set(value)

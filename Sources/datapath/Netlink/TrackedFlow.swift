@@ -1,8 +1,8 @@
 public import Base
 
-/// A UDP flow that the kernel's connection tracking knows. The numbers are those of
+/// A connection or a flow of datagrams that the kernel's connection tracking knows. The numbers are those of
 /// `linux/netfilter/nfnetlink_conntrack.h`.
-public struct DatagramFlow: Hashable, Sendable {
+public struct TrackedFlow: Hashable, Sendable {
   /// The addresses of the first packet, before any translation.
   public let source: IPAddress
   public let destination: IPAddress
@@ -16,29 +16,25 @@ public struct DatagramFlow: Hashable, Sendable {
   /// The request that makes the kernel forget the flow.
   public let deletion: [UInt8]
 
-  private static let udp: UInt8 = 17
   /// `CTA_TUPLE_ORIG`, `CTA_TUPLE_REPLY`, `CTA_ZONE` and `CTA_FILTER`.
   private static let (original, reply, zone, filter): (UInt16, UInt16, UInt16, UInt16) = (
     1, 2, 18, 25
   )
 
-  /// Returns the request whose replies `all` reads. Kernels without filters list the flows of every protocol.
-  public static func listing(_ family: IPAddress.Family) -> [UInt8] {
+  /// Returns the request that lists the flows of an IP protocol. Kernels without filters list the flows of every protocol.
+  public static func listing(_ family: IPAddress.Family, transport: UInt8) -> [UInt8] {
     var message = header(1, flags: NetlinkNumbers.dump, family)
-    message.list(original) { tuple in tuple.list(2) { $0.attribute(1, [udp]) } }
+    message.list(original) { tuple in tuple.list(2) { $0.attribute(1, [transport]) } }
     // `CTA_FILTER_F_CTA_PROTO_NUM` in `net/netfilter/nf_internals.h`.
     message.list(filter) { $0.attribute(1, number: 1 << 3) }
     return message.bytes
   }
 
-  /// Returns the UDP flows among the replies.
-  public static func all(in replies: [NetlinkReply]) -> [DatagramFlow] {
-    NFMessage.items(replies).compactMap { DatagramFlow($0.attributes) }
-  }
-
-  private init?(_ attributes: [UInt16: [UInt8]]) {
-    guard let tuple = attributes[Self.original], let first = Self.addresses(tuple),
-      let answer = attributes[Self.reply].flatMap(Self.addresses)
+  /// Reads a reply to `listing`; `nil` unless it is a flow of this protocol.
+  public init?(_ reply: NetlinkReply, transport: UInt8) {
+    guard let attributes = NFMessage.items([reply]).first?.attributes else { return nil }
+    guard let tuple = attributes[Self.original], let first = Self.addresses(tuple, transport),
+      let answer = attributes[Self.reply].flatMap({ Self.addresses($0, transport) })
     else { return nil }
     (source, destination, translated) = (first.source, first.destination, answer.destination)
     (target, port, targetPort) = (answer.source, first.ports.1, answer.ports.0)
@@ -48,13 +44,13 @@ public struct DatagramFlow: Hashable, Sendable {
     deletion = message.bytes
   }
 
-  private static func addresses(_ tuple: [UInt8]) -> (
+  private static func addresses(_ tuple: [UInt8], _ number: UInt8) -> (
     source: IPAddress, destination: IPAddress, ports: (UInt16, UInt16)
   )? {
     let parts = NetlinkReply.attributes(tuple, from: 0)
     let ip = NetlinkReply.attributes(parts[1] ?? [], from: 0)
     let transport = NetlinkReply.attributes(parts[2] ?? [], from: 0)
-    guard transport[1] == [udp],
+    guard transport[1] == [number],
       let source = IPAddress(bytes: ip[1] ?? ip[3] ?? []),
       let destination = IPAddress(bytes: ip[2] ?? ip[4] ?? [])
     else { return nil }

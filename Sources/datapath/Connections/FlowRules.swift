@@ -1,0 +1,72 @@
+internal import Base
+public import Netlink
+public import Slices
+
+/// The packet rules that copy the first packets of connections to `PacketLog`. They decide nothing, and have a table of
+/// their own, so slices work on a kernel that lacks `nft_log`. Later packets leave each chain at its first rule.
+public enum FlowRules {
+  private static let table = "inet \(NodeRules.flowTable)"
+  private static let log = "log group \(PacketLog.group)"
+
+  /// The `SO_PRIORITY` of the peer's own probes, which are not counted.
+  public static let probePriority: Int32 = 0x5354
+  private static let probes = "meta priority 0:\(String(probePriority, radix: 16)) accept"
+
+  /// Deletes the table, also if it is missing.
+  public static let removal = "table \(table)\ndelete table \(table)\n"
+
+  /// Returns the input for `nft -f -` where the slices' devices are.
+  ///
+  /// A call is copied when its destination is translated, before routes and filters, and its answer after all filters. Both then have the caller's real
+  /// address and the server's slice address.
+  ///
+  /// - Parameter hasPrograms: true if programs in this network namespace are callers too.
+  public static func script(_ borders: [SliceBorder], hasPrograms: Bool) -> String {
+    guard !borders.isEmpty else { return removal }
+    var (calls, answers) = ([String](), [String]())
+    for family in Set(borders.map(\.cidr.network.family)).sorted() {
+      let own = borders.filter { $0.cidr.network.family == family }
+      let ip = family == .v4 ? "ip" : "ip6"
+      func isRemote(_ field: String) -> String {
+        "\(field) \(Set(own.map(\.cidr)).sorted().nftRanges) "
+          + "\(field) != \(Set(own.flatMap(\.blocks)).sorted().nftRanges)"
+      }
+      calls.append("ct direction original \(isRemote("\(ip) daddr")) goto first")
+      answers += [
+        "ct direction reply \(isRemote("\(ip) saddr")) tcp flags & (syn | rst) != 0 \(log)",
+        "ct state related meta l4proto \(family == .v4 ? "icmp" : "icmpv6") "
+          + "\(isRemote("ct reply \(ip) saddr")) \(log)",
+      ]
+    }
+    let first = [
+      "tcp flags & (syn | ack) == syn \(log)", "ct status confirmed accept",
+      "meta l4proto { udp, sctp } \(log)",
+    ]
+    let hooks =
+      [("prerouting", -90, calls), ("postrouting", 90, answers)]
+      + (hasPrograms ? [("output", -90, [probes] + calls), ("input", 90, answers)] : [])
+    let chains = hooks.map { hook, priority, rules -> [String] in
+      let head = "chain \(hook) { type filter hook \(hook) priority \(priority); policy accept;"
+      return [head, "ct status assured accept"] + rules + ["}"]
+    }
+    let lines =
+      ["table \(table) {", "chain first {"] + first + ["}"] + chains.joined() + ["}", ""]
+    return removal + lines.joined(separator: "\n")
+  }
+
+  /// The table without chains: loading it deletes the table.
+  public static let emptyTable = NFTable(NodeRules.flowTable)
+
+  /// Returns the table for a node's own network. It copies calls before and after all filters, and before they are translated.
+  ///
+  /// - Parameter link: the device that leads to the slices.
+  public static func filterTable(link: String) -> NFTable {
+    let rules: [[NFTerm]] = [[.isNew, .to(link), .transport(6), .log(group: PacketLog.group)]]
+    return NFTable(
+      emptyTable.name,
+      chains: [
+        NFTable.Chain("before-filters", .filter, .forward, priority: -302, rules: rules),
+        NFTable.Chain("after-filters", .filter, .postrouting, priority: 90, rules: rules),
+      ])
+  }
+}

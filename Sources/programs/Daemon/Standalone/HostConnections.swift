@@ -1,0 +1,94 @@
+internal import Base
+internal import Connections
+internal import ConnectionsIO
+internal import Diagnosis
+internal import Host
+internal import POSIX
+internal import Slices
+
+/// Counts the connections from a standalone host to other clusters, and ends those that access rules no longer allow.
+actor HostConnections {
+  /// The reason why they are not counted.
+  private(set) var problem: String?
+  private let book: ConnectionBook
+  private var watch: ConnectionWatch?
+  private var borders: [SliceBorder] = []
+  /// The last script that was tried, and the table's fingerprint after it. A crashed process may have left a table.
+  private var loaded: (script: String, fingerprint: Int?)?
+  private var isLoading = false
+  private var retryAt = Instant.zero
+  private var sweeper: ConnectionSweeper
+  private var namespaces: (services: LocalServices, byAddress: [IPAddress: String])?
+
+  init(_ book: ConnectionBook, dataDirectory: String) {
+    self.book = book
+    sweeper = ConnectionSweeper(folder: dataDirectory)
+  }
+
+  /// Takes the slices whose packet rules are in force, and returns why connections could not be ended.
+  func follow(_ slices: [NodeSlice]) async -> String? {
+    borders = slices.flatMap(\.borders)
+    await load()
+    watch?.follow(borders)
+    do {
+      try sweeper.follow(borders)
+      return nil
+    } catch {
+      return "\(error)"
+    }
+  }
+
+  /// Puts the table back if another program has changed it, or if `nft` has failed.
+  func check() async {
+    if problem != nil, retryAt <= SystemClock.instant { loaded = nil }
+    if !borders.isEmpty, loaded?.fingerprint != HostKernel.fingerprint(of: NodeRules.flowTable) {
+      loaded = nil
+    }
+    await load()
+  }
+
+  /// Deletes the table, which is of no use without a reader.
+  func stop() async {
+    borders = []
+    await load()
+  }
+
+  /// Gives the outcomes since the last call to the ledger.
+  func report(in view: ClustersetView?, _ services: LocalServices) {
+    guard let view, let counts = watch?.take(), !counts.isEmpty else { return }
+    if namespaces?.services != services {
+      let pairs = services.addressesByNamespace().flatMap { name, all in all.map { ($0, name) } }
+      namespaces = (services, Dictionary(pairs) { min($0, $1) })
+    }
+    book.record(counts, sentAt: SystemClock.now.wallMilliseconds, keepsFlows: true, in: view) {
+      ConnectionLedger.Caller(namespace: $0.source.flatMap { namespaces?.byAddress[$0] })
+    }
+  }
+
+  private func load() async {
+    while isLoading { try? await Task.sleep(for: .milliseconds(10)) }
+    if borders.isEmpty {
+      (watch, problem) = (nil, nil)
+    } else if watch == nil {
+      do {
+        watch = try ConnectionWatch(.border)
+        watch?.follow(borders)
+      } catch {
+        return problem = "\(error)"
+      }
+    }
+    let script = FlowRules.script(borders, hasPrograms: true)
+    guard script != loaded?.script else { return }
+    isLoading = true
+    defer { isLoading = false }
+    do {
+      if !borders.isEmpty || HostKernel.fingerprint(of: NodeRules.flowTable) != nil {
+        try await CommandRunner.run("nft", ["-f", "-"], input: script)
+      }
+      problem = nil
+    } catch {
+      (problem, retryAt) = ("\(error)", SystemClock.instant + .seconds(20))
+    }
+    loaded = (script, HostKernel.fingerprint(of: NodeRules.flowTable))
+  }
+}
