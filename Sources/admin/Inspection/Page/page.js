@@ -62,7 +62,8 @@ function findings() {
   show("checked", data.checkedAt ? `${data.doctor.answered} of ${data.doctor.peers} peers answered at ${clock(data.checkedAt)}` : "Asking all peers",
     data.checkedAt && isCheckOutdated() ? toned("warning", "; out of date: peers have come or gone since") : []);
   table("findings", ["Severity", "Code", "Cluster", "Found", "Cure"], data.doctor.findings.map(finding => [
-    toned(finding.severity, finding.severity), finding.code, finding.cluster || "any", `${finding.object}: ${finding.message}`,
+    toned(finding.severity, finding.severity), finding.code, finding.cluster || "any",
+    [`${finding.object}: ${finding.message}`, finding.evidence?.length ? html("ul", {}, finding.evidence.map(line => html("li", {}, line))) : ""],
     [finding.advice, finding.command && html("code", {}, finding.command)]]), "No findings at that time.");
 }
 
@@ -163,7 +164,7 @@ function services() {
   show("shown", `${Math.min(found.length, SHOWN_SERVICES)} of ${all.length}; problems first, then by traffic`);
   table("services", ["Slice/namespace/name", "Endpoints", "Ready in each cluster", "Traffic"],
     found.slice(0, SHOWN_SERVICES).map(({name, places, health, bits}) => [
-      name, toned(["error", "warning", "warning", "alive"][health], ["none usable", "unknown", "some usable", "all ready"][health]),
+      serviceButton(name), toned(["error", "warning", "warning", "alive"][health], ["none usable", "unknown", "some usable", "all ready"][health]),
       places.map(place => toned(place.tone, place.text)), rate(bits)]), "No services.");
   return all.filter(service => service.health === 0).length;
 }
@@ -200,7 +201,8 @@ function render() {
   show("summary", `Clusters: ${states.length}`, count("peers unreachable", states.filter(state => state === "unreachable").length),
     note("clusters that lost a peer", names.filter(lostPeers).length),
     count("tunnels down", deadTunnels()), note("clusters without a report", data.history.length ? names.filter(name => !isReporting(name)).length : 0),
-    count("services without a usable endpoint", services()), note("spreads not ready", spreads()), count("conflicts", data.conflicts.length),
+    count("services without a usable endpoint", services()), count("services with failing connections", callMap()),
+    note("spreads not ready", spreads()), count("conflicts", data.conflicts.length),
     !data.doctor ? [] : isCheckOutdated() ? note("findings", "out of date") : count("findings", data.doctor.findings.length));
   findings();
   clusters();
@@ -221,7 +223,7 @@ async function follow() {
   }
 }
 
-$("filter").oninput = $("origin").onchange = render;
+$("filter").oninput = $("call-filter").oninput = $("origin").onchange = render;
 $("check").onclick = () => {
   data.checkedAt = 0;
   render();
