@@ -33,6 +33,7 @@ FAULTS = {
     "StarlingCertificateExpiring": ("starling_tunnel_certificate_expiry_timestamp_seconds", 86_400, 4_900),
     "StarlingDoctorError": ('starling_findings{code="GatewayDown",severity="error"}', "_", 1),
     "StarlingDoctorWarning": ('starling_findings{code="StorageLow",severity="warning"}', "_", 1),
+    "StarlingConnectionsFailing": ('starling_connections_total{service="web",outcome="refused"}', "0+1", "40+60"),
     "StarlingChangeNotInForce": ("starling_change_pending_seconds", 2, 90),
     "StarlingClockOffset": ('starling_cluster_clock_offset_seconds{cluster="b"}', 0.1, -30),
     "StarlingSpreadShort": ("starling_spread_stuck", 0, 1),
@@ -60,8 +61,13 @@ class Rules(unittest.TestCase):
         self.promtool("test", {"rule_files": [str(FOLDER / "alerts.yaml")], "tests": [{
             "interval": "1m",
             "input_series": [{"series": "starling_slices", "values": "1x81"},
-                             {"series": 'starling_cluster_peers{cluster="b"}', "values": "2x81"}] + [
-                {"series": series, "values": f"{good}x40 {bad if name == alert else good}x40"}
+                             {"series": 'starling_cluster_peers{cluster="b"}', "values": "2x81"},
+                             {"series": 'starling_connections_total{service="web",outcome="answered"}',
+                              "values": "0+100x81"},
+                             {"series": 'starling_connections_denied_total{service="web"}', "values": "0x81"},
+                             {"series": 'starling_connections_total{service="db",outcome="refused"}', "values": "0+9x81"},
+                             {"series": 'starling_connections_denied_total{service="db"}', "values": "0+9x81"}] + [
+                {"series": series, "values": f"{good}x40 {bad}x40" if name == alert else f"{good}x81"}
                 for name, (series, good, bad) in FAULTS.items()],
             "promql_expr_test": [
                 {"expr": firing, "eval_time": "39m", "exp_samples": []},
@@ -147,6 +153,7 @@ class Peers(fleet.FleetCase):
         self.a.cli("delete", "cluster/c", "--force", "--yes")
         clusters.eventually(lambda: 'cluster="c"' not in self.scrape(), 40, "the alerts of a removed cluster end", 0.2)
 
+    @pytest.mark.slow
     def test_a_change_is_one_trace(self):
         spans, tried, headers, not_before, early = [], {}, set(), {}, []
 

@@ -79,6 +79,17 @@ groups:
         annotations:
           summary: "{{ $labels.code }} in cluster {{ $labels.cluster }}."
           description: "`starling doctor` prints the cure. See docs/events.md, or docs/doctor.md#{{ $labels.code | toLower }}"
+      # Both peers of a cluster count the same connections, so the share is that of either. Intended denials do not page.
+      - alert: StarlingConnectionsFailing
+        expr: |
+          (sum by (slice, namespace, service, from, to) (rate(starling_connections_total{service!="", outcome=~"refused|unanswered"}[3m]))
+           - sum by (slice, namespace, service, from, to) (rate(starling_connections_denied_total[3m])))
+          / sum by (slice, namespace, service, from, to) (rate(starling_connections_total[3m])) > 0.05
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the connections from {{ $labels.from }} to {{ $labels.namespace }}/{{ $labels.service }} in {{ $labels.to }} fail."
+          description: "`starling doctor` names the cause, and `starling flows --failed` the callers. See docs/doctor.md#connectionsfailing"
       - alert: StarlingChangeNotInForce
         expr: starling_change_pending_seconds > 60
         for: 1m
