@@ -75,7 +75,7 @@ def arguments():
     kind = add("pods", pods.main, "Pod to Pod across two clusters (root, iperf3, wrk, nginx)")
     kind.add_argument("--rounds", type=int, default=7)
     kind.add_argument("--seconds", type=int, default=2, help="of each measurement")
-    kind.add_argument("--only", help="these paths alone: pods,tunnel,direct")
+    kind.add_argument("--only", help="these paths alone: " + ",".join(pods.PATHS))
     kind = add("fleet", fleet.main, "many standalone sites with tunnels between all of them (root)")
     kind.add_argument("--sites", type=int, default=100)
     kind.add_argument("--slices", type=int, default=1)
