@@ -105,3 +105,29 @@ def test_abilities_follow_the_upgrade_and_rollback_of_each_peer(loopback, old):
         with programs(old):
             assert len(json.loads(peer.cli("get", "clusters", "-o", "json"))) == 2
         assert writes() - before <= 6, "the siblings undo one another's record"
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not OLD, reason="STARLING_OLD_BIN is not set: there are no older programs to mix with")
+@pytest.mark.parametrize("old", OLD or [None])
+def test_plan_refuses_access_rules_that_a_member_concerned_cannot_read(loopback, old):
+    new, kept = peers = form(loopback, "new", "kept")
+    kept.kill(signal.SIGTERM)
+    with programs(old):
+        kept.start()
+    kept.wait_joined(DEADLINE)
+    clusters.eventually(lambda: "accountRules" not in abilities(new, "kept"), DEADLINE, "the older release is known")
+    agree(peers)
+
+    def apply(service, caller="new", **more):
+        rule = {"name": "web", "from": {"cluster": caller, "serviceAccount": "shop/web"}, "to": {"service": service}}
+        members = [{"cluster": "new", "namespaces": ["shop"]}, {"cluster": "kept", "namespaces": ["bank"]}]
+        return new.cli("apply", "-f", "-", "--yes", "--wait", check=False, stdin=json.dumps({
+            "apiVersion": "starling.dev/v1alpha1", "kind": "Slice", "metadata": {"name": "blue"},
+            "spec": {"cidr": "10.11.0.0/16", "members": members, "access": {"rules": [rule], **more}}}))
+    for refused, lack in [(apply("bank/db"), "serviceAccount of rule web"), (apply("shop/db", "*"), "serviceAccount"),
+                          (apply("shop/db", endConnections=True), "ignores access.endConnections")]:
+        assert refused.returncode != 0 and lack in refused.stderr and "upgrade it first" in refused.stderr
+    done = apply("shop/db")
+    assert done.returncode == 0, done
+    assert [member["state"] for member in kept.api("/v1/slices/blue")["members"]] == ["active"] * 2

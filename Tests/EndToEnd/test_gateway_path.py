@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 import test_borrowed_endpoints as borrowed
-from lab import clusters, installed, shared_install
+from lab import cluster_flows, clusters, installed, shared_install
 from lab.clusters import eventually
 from lab.installed import HOME, NAMESPACE
 from lab.ordinary_changes import Application, apply_slice, deployed, read_slice, remove_export, roll_out
@@ -75,6 +75,13 @@ def test_access_rules_hold_in_both_directions(pair):
     eventually(lists_the_refusal, 60, "`starling access` lists the refused call", 2)
     apply_slice(manifest)
     assert outcomes() == ["connected", "connected"]
+
+
+def test_gateways_count_and_end_the_connections_of_pods(pair):
+    with shared_install.namespace(pair) as namespace:
+        callers = cluster_flows.Callers(pair, namespace)
+        cluster_flows.check_accounts(callers)
+        cluster_flows.check_ingress_policy(callers, has_agents=False)
 
 
 def test_a_headless_import_has_no_remote_address(pair):

@@ -59,6 +59,9 @@ def eventually(check, timeout, what, interval=None):
         time.sleep(min(max(waited / 4, SHORTEST_PAUSE), _longest_pause) if interval is None else interval)
 
 
+SLICE_RANGES = ("10.11.", "fd11:")
+
+
 class UnixConnection(http.client.HTTPConnection):
     def __init__(self, path, timeout=10):
         super().__init__("localhost", timeout=timeout * PATIENCE)
@@ -84,6 +87,7 @@ class Cluster:
         self.workloads = {}
         self.extra_address = None
         self.gateways = {}
+        self.outages = {}
         # Of the daemon, beside what `configuration` gives.
         self.settings = {}
         if lab.isolated:
@@ -279,7 +283,20 @@ class Cluster:
 
     def fetch(self, namespace, url, timeout=5):
         host, _, _ = self.workloads[namespace]
-        return host.call(_fetch, url, timeout)
+        has_failed = True
+        try:
+            answer = host.call(_fetch, url, timeout)
+            has_failed = False
+            return answer
+        finally:
+            self._outage(namespace).note(has_failed and urllib.parse.urlsplit(url).hostname.startswith(SLICE_RANGES))
+
+    def _outage(self, namespace):
+        from . import outage
+        if namespace not in self.outages:
+            self.outages[namespace] = outage.Outage(
+                lambda: outage.doctor(f"--peer=unix://{self.socket}", environment=self.lab.environment))
+        return self.outages[namespace]
 
 
 def _fetch(url, timeout):
@@ -343,6 +360,9 @@ class Lab:
         for claim in self.port_claims:
             claim.close()
         subprocess.run(["rm", "-rf", str(self.directory)], check=False)
+        for cluster in self.clusters.values():
+            for outage in getattr(cluster, "outages", {}).values():
+                outage.check()
 
     def namespace(self, name):
         made = namespaces.Namespace(f"{self.prefix}-{name}")

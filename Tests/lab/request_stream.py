@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 
 from .clusters import eventually
+from .outage import Outage
 
 WAIT_SECONDS = 120
 # TCP repeats a lost SYN after a second (RFC 6298, 2.1), so a slower request may have lost a packet.
@@ -59,6 +60,7 @@ class RequestStream:
         self.title, self._command = title, command
         self.requests: list[Request] = []
         self.control: list[Request] = []
+        self._outage = Outage()
 
     def start(self) -> None:
         self._process = subprocess.Popen(self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -67,7 +69,9 @@ class RequestStream:
 
     def _read(self) -> None:
         for line in self._process.stdout or []:
-            (self.control if line.startswith("control ") else self.requests).append(Request.parse(line))
+            (self.control if line.startswith("control ") else self.requests).append(request := Request.parse(line))
+            if not line.startswith("control "):
+                self._outage.note(bool(request.error) and not any(one.error for one in self.control[-1:]))
 
     def delays_of_control(self) -> list[tuple[float, float]]:
         """The periods in which the control waited for an answer, or started no request."""
@@ -82,6 +86,7 @@ class RequestStream:
         self._reader.join(WAIT_SECONDS)
         if self._reader.is_alive():
             self._process.kill()
+        self._outage.check()
         return self._process.wait()
 
     def wait_for_count(self, count: int) -> None:

@@ -9,6 +9,7 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 
 from .clusters import eventually
+from .outage import Outage
 from .request_stream import HELD_UP_SECONDS, NEAR_SECONDS, SLOW_SECONDS, WAIT_SECONDS
 
 SERVICE, IMPORT, TWIN = "service", "import", "twin"
@@ -77,12 +78,20 @@ class Calls:
         self._failures = [] if failures is None else failures
         self._running: list[tuple[subprocess.Popen[str], threading.Thread]] = []
         self._began = time.time()
+        self._outages = {target: Outage(service="/web") for target in (SERVICE, IMPORT)}
         self.all: list[Call] = []
 
     def start(self) -> None:
         def read(client: str, lines: Iterable[str]) -> None:
+            twin_works = True
             for line in lines:
-                self.all.append(Call(client, *ast.literal_eval(line)))
+                self.all.append(call := Call(client, *ast.literal_eval(line)))
+                if (client, call.mode) != ("member", "new"):
+                    continue
+                if call.target == TWIN:
+                    twin_works = not call.error
+                else:
+                    self._outages[call.target].note(bool(call.error) and twin_works)
 
         for client, command in self._commands.items():
             process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -98,7 +107,10 @@ class Calls:
         for _, reader in self._running:
             reader.join(WAIT_SECONDS)
         self._failures += [one for one in self.all if one.error]
-        return all(process.wait(WAIT_SECONDS) == 0 for process, _ in self._running)
+        is_complete = all(process.wait(WAIT_SECONDS) == 0 for process, _ in self._running)
+        for outage in self._outages.values():
+            outage.check()
+        return is_complete
 
     def __enter__(self) -> "Calls":
         self.start()
