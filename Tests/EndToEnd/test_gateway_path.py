@@ -81,7 +81,7 @@ def test_gateways_count_and_end_the_connections_of_pods(pair):
     with shared_install.namespace(pair) as namespace:
         callers = cluster_flows.Callers(pair, namespace)
         cluster_flows.check_accounts(callers)
-        cluster_flows.check_ingress_policy(callers, has_agents=False)
+        cluster_flows.check_ingress_policy(callers)
 
 
 def test_a_headless_import_has_no_remote_address(pair):

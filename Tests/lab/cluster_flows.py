@@ -124,10 +124,10 @@ def finding_under(callers: Callers, site: twins.Site, policy: JSON) -> JSON:
             eventually(lambda: not outage.naming(outage.doctor() or [], callers.service), WAIT_SECONDS, "silence", 2)
 
 
-def check_ingress_policy(callers: Callers, has_agents: bool = True) -> None:
-    """Without node agents the calls come from the gateways' Pods, so an ipBlock would be the wrong cure."""
+def check_ingress_policy(callers: Callers) -> None:
+    """The exporter has node agents, so the calls come from the slice's range."""
     policy = isolation.policy("own-namespace", ingress=[{"from": [{"podSelector": {}}]}])
     finding = finding_under(callers, callers.there, policy)
     assert (finding["code"], finding["cluster"]) == ("ProbeFailing", callers.there.context)
-    assert ("own-namespace" in finding["message"]) == has_agents
-    assert read_slice()["spec"]["cidr"] in finding["advice"] if has_agents else not finding["advice"]
+    assert "own-namespace" in finding["message"]
+    assert read_slice()["spec"]["cidr"] in finding["advice"]
