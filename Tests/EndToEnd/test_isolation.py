@@ -129,13 +129,7 @@ def test_the_install_runs_where_other_pods_are_denied(lab, with_starling, reques
     wait_until_enclosed(home.context, HOME, "stranger")
 
 
-class DroppedCalls(Exception):
-    pass
-
-
 @pytest.mark.slow
-@pytest.mark.xfail(strict=True, raises=DroppedCalls,
-                   reason="spillover sends calls to an export whose NetworkPolicy drops them")
 def test_no_call_spills_into_a_policy_that_denies_it(with_starling, namespace):
     far, near = (twins.Site(context, namespace) for context in with_starling)
     far.apply(policy("own-namespace", ingress=[{"from": [{"podSelector": {}}]}]))
@@ -154,5 +148,4 @@ def test_no_call_spills_into_a_policy_that_denies_it(with_starling, namespace):
         near.kubectl("exec", f"near-{number}", "--", "python3", "-c", f"import os; os.remove('{READY}')")
     for _ in range(60):
         assert is_answered("twin")
-        if not is_answered("pay"):
-            raise DroppedCalls
+        assert is_answered("pay")
