@@ -84,11 +84,12 @@ class Documents(unittest.TestCase):
                         self.assertIn(anchor, anchors(file.read_text()))
 
     def test_every_page_is_in_the_table(self):
-        table = (ROOT / "README.md").read_text().split("\n## Documentation\n")[1].split("\n## ")[0]
+        table = (ROOT / "docs/README.md").read_text().split("\n## Pages\n")[1].split("\n## ")[0]
         for page in pages():
             name = str(page.relative_to(ROOT))
+            link = name.removeprefix("docs/") if name.startswith("docs/") else f"../{name}"
             with self.subTest(page=name):
-                self.assertTrue(name in ("README.md", "docs/README.md") or f"({name})" in table)
+                self.assertTrue(name in ("README.md", "docs/README.md") or f"({link})" in table)
 
     def test_paths_in_pages_exist(self):
         """Except public keys, which a maintainer creates."""

@@ -58,7 +58,7 @@ class Guides(unittest.TestCase):
 
     @unittest.skipIf(UNSUPPORTED, UNSUPPORTED)
     def test_the_tour_and_the_tutorial(self):
-        guides.run_isolated(guides.tour() + guides.script("docs/tutorial.md"))
+        guides.run_isolated(guides.script("docs/tutorial.md"))
 
     @unittest.skipIf(UNSUPPORTED, UNSUPPORTED)
     def test_the_pages_for_hosts(self):

@@ -1,4 +1,4 @@
-"""Runs the README's tour and writes its last commands, with their output, to docs/tour.svg.
+"""Runs the tutorial's tour and writes its last commands, with their output, to docs/tour.svg.
 
 As root, from Tests/: python3 -m lab.recording"""
 
