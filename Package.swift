@@ -71,7 +71,7 @@ let indexed: [SwiftSetting] =
     [.unsafeFlags(["-index-store-path", $0, "-index-ignore-system-modules"])]
   } ?? []
 
-/// The folders of `Sources`, with their targets. docs/architecture.md describes both.
+/// The folders of `Sources`, with their targets. docs/internals/architecture.md describes both.
 let folders: [String: Set<String>] = [
   "agreement": [
     "CLZ4", "Membership", "Peer", "PeerIO", "Replication", "SetReconciliation", "Wire",

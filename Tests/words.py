@@ -9,7 +9,7 @@ import sys
 import tree
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-SELF = {"docs/glossary.md", "Tests/words.py"}
+SELF = {"docs/reference/glossary.md", "Tests/words.py"}
 
 # What to write instead of each phrase.
 PLAIN = {

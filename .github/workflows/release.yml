@@ -1,4 +1,4 @@
-# Makes a release for both architectures and joins them. It publishes nothing: see docs/releasing.md.
+# Makes a release for both architectures and joins them. It publishes nothing: see docs/internals/releasing.md.
 name: release
 on:
   push: {tags: ["v*"]}

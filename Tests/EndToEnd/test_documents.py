@@ -57,7 +57,7 @@ class Documents(unittest.TestCase):
     def test_the_manifest_reference_is_current(self):
         self.assertEqual(fields.PATH.read_text(), fields.page(), "run: cd Tests && python3 -m lab.reference")
         for field, (_, meaning) in fields.written().items():
-            self.assertTrue(meaning, f"describe {field} in docs/slices.md")
+            self.assertTrue(meaning, f"describe {field} in docs/reference/slices.md")
 
     def test_the_documented_defaults_change_no_slice(self):
         required = {"cidr": "10.11.0.0/16", "members[].cluster": "a", "isolation.ports[].port": 80}
@@ -145,7 +145,7 @@ class Documents(unittest.TestCase):
         self.assertGreater(seen, 80)
 
     def test_every_metric_is_described(self):
-        described = (ROOT / "docs" / "metrics.md").read_text()
+        described = (ROOT / "docs" / "reference/metrics.md").read_text()
         found = set()
         for source in (ROOT / "Sources").rglob("*.swift"):
             found |= set(re.findall(r'"(starling_[a-z_]+)"', source.read_text()))
@@ -156,11 +156,11 @@ class Documents(unittest.TestCase):
 
     def test_every_finding_is_described(self):
         codes = re.findall(r'= "(\w+)"', (ROOT / "Sources/admin/Diagnosis/FindingCode.swift").read_text())
-        self.assertEqual(re.findall(r"^### (.*)", (ROOT / "docs/doctor.md").read_text(), re.M), codes)
+        self.assertEqual(re.findall(r"^### (.*)", (ROOT / "docs/reference/doctor.md").read_text(), re.M), codes)
 
     def test_every_reason_is_described(self):
         """Of Events and conditions."""
-        described = (ROOT / "docs" / "events.md").read_text()
+        described = (ROOT / "docs" / "reference/events.md").read_text()
         found = set()
         for folder in ("kubernetes/Operator", "slices/Slices/View", "programs/Daemon/Kubernetes"):
             for source in (ROOT / "Sources" / folder).rglob("*.swift"):
@@ -186,7 +186,7 @@ class Documents(unittest.TestCase):
                     self.assertRegex(tests.get(file, ""), rf"(func|def) {name}\(")
 
     def promises(self):
-        text = (ROOT / "docs" / "security.md").read_text()
+        text = (ROOT / "docs" / "reference/security.md").read_text()
         return text.split("\n## Promises and their tests")[1].split("\n## ")[0]
 
     def test_manifests_name_this_version(self):

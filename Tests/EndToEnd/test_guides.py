@@ -1,4 +1,4 @@
-"""The commands of the tour, the tutorial and the how-to pages work as they are written (see lab/guides.py)."""
+"""The commands of the pages in docs/start and docs/guides work as they are written (see lab/guides.py)."""
 
 import os
 import unittest
@@ -11,14 +11,19 @@ UNSUPPORTED = namespaces.supported()
 
 # Each page continues with the ClusterSet that the one before it leaves.
 ON_HOSTS = [
-    "two-vms", "ci-key", "ssh-agent", "air-gapped", "migrate-from-kubeslice", "upgrade", "rotate-keys",
-    "replace-a-cluster"]
+    "start/two-hosts", *(f"guides/{page}" for page in (
+        "ci-key", "ssh-agent", "air-gapped", "migrate-from-kubeslice", "upgrade", "rotate-keys", "replace-a-cluster"))]
 # test_databases.py, test_routine_changes.py, test_slice_resources_guide.py, test_lost_laptop.py and
 # test_platforms.py run these.
 IN_OTHER_FILES = [
-    "etcd", "redis-cluster", "postgresql", "move-a-service", "slices-with-kubectl", "spread", "lost-laptop", "laptop"]
+    "etcd", "redis-cluster", "postgresql", "move-a-service", "slices-with-kubectl", "burst", "lost-laptop", "laptop"]
+# They explain a subject, and have no steps to follow. test_documents.py checks their commands and flags.
+SUBJECTS = [
+    "access", "cli-image", "ecosystem", "flows", "front-door", "gateway-path", "helm", "install", "kubeconfig",
+    "network-policies", "networks", "observability", "operations", "ordinary-names", "platforms", "resolvers",
+    "settings", "traffic"]
 
-# The hosts of two-vms.md are namespaces. Functions replace ssh, scp, apt and systemd, so the package is not tested here.
+# The hosts of two-hosts.md are namespaces. Functions replace ssh, scp, apt and systemd, so the package is not tested here.
 HOSTS = r"""
 export PATH=$PWD/.build/release:$PATH STARLING_PASSPHRASE="only for this test"
 ssh() {
@@ -52,17 +57,17 @@ mkdir /media/usb
 
 
 class Guides(unittest.TestCase):
-    def test_every_how_to_page_is_run(self):
-        pages = {page.stem for page in (guides.ROOT / "docs" / "how-to").glob("*.md")}
-        self.assertEqual(pages, {*ON_HOSTS, *IN_OTHER_FILES, "two-clusters"})
+    def test_every_guide_with_steps_is_run(self):
+        pages = {page.stem for page in (guides.ROOT / "docs" / "guides").glob("*.md")}
+        self.assertEqual(pages, {*(page.removeprefix("guides/") for page in ON_HOSTS[1:]), *IN_OTHER_FILES, *SUBJECTS})
 
     @unittest.skipIf(UNSUPPORTED, UNSUPPORTED)
     def test_the_tour_and_the_tutorial(self):
-        guides.run_isolated(guides.script("docs/tutorial.md"))
+        guides.run_isolated(guides.script("docs/start/tutorial.md"))
 
     @unittest.skipIf(UNSUPPORTED, UNSUPPORTED)
     def test_the_pages_for_hosts(self):
-        guides.run_isolated(HOSTS + "".join(guides.script(f"docs/how-to/{page}.md") for page in ON_HOSTS))
+        guides.run_isolated(HOSTS + "".join(guides.script(f"docs/{page}.md") for page in ON_HOSTS))
 
     @pytest.mark.slow
     @pytest.mark.usefixtures("bare")
@@ -71,7 +76,7 @@ class Guides(unittest.TestCase):
         environment = dict(
             os.environ, EU=eu, US=us, REGISTRY=os.environ["STARLING_TEST_REGISTRY"],
             PATH=f"{clusters.binaries()}:{os.environ['PATH']}")
-        print(guides.run("set -v\n" + guides.script("docs/how-to/two-clusters.md"), environment, timeout=1200))
+        print(guides.run("set -v\n" + guides.script("docs/start/two-clusters.md"), environment, timeout=1200))
 
 
 if __name__ == "__main__":

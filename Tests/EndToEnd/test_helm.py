@@ -35,7 +35,7 @@ def images(field, **values):
 
 
 def install(cluster):
-    """Follows "By hand, or with GitOps" in docs/kubernetes.md, up to the first peer's start with two tokens."""
+    """Follows "By hand, or with GitOps" in docs/guides/helm.md, up to the first peer's start with two tokens."""
     registry = os.environ["STARLING_TEST_REGISTRY"]
     cluster.kubectl("apply", "--server-side", "-f", DEPLOY / "kubernetes" / "namespace.yaml")
     cluster.kubectl("-n", HOME, "create", "secret", "generic", "starling-join", "--from-file=token=/dev/stdin",

@@ -1,4 +1,4 @@
-"""The commands of docs/how-to/lost-laptop.md work as they are written."""
+"""The commands of docs/guides/lost-laptop.md work as they are written."""
 
 import os
 import pathlib
@@ -21,7 +21,7 @@ def test_with_a_backup_and_without_one(pair, tmp_path, monkeypatch):
         environment = dict(
             os.environ, HOME=str(home), BACKUP=str(backup), REGISTRY=os.environ["STARLING_TEST_REGISTRY"],
             PATH=f"{clusters.binaries()}:{os.environ['PATH']}")
-        print(guides.run("cd; set -v\n" + guides.script("docs/how-to/lost-laptop.md", section), environment, 1200))
+        print(guides.run("cd; set -v\n" + guides.script("docs/guides/lost-laptop.md", section), environment, 1200))
 
     laptop, backup = pathlib.Path(os.environ["STARLING_CONFIG"]).parent, tmp_path / "backup"
     backup.mkdir()

@@ -156,7 +156,7 @@ def test_rollouts_under_access_rules(pair, manifest):
 
 
 def test_a_nodes_document_from_a_list_of_objects(pair, manifest, tmp_path):
-    """The pipeline of docs/nodes.md, also as scripts for earlier releases have it."""
+    """The pipeline of docs/internals/nodes.md, also as scripts for earlier releases have it."""
     apply_slice(manifest, access={"rules": [ALLOW_CLIENTS]})
     node = installed.kubectl(pair[0], "-n", NAMESPACE, "get", "pods", "-lapp=client",
                              "-ojsonpath={.items[0].spec.nodeName}")

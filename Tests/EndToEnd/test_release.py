@@ -263,7 +263,7 @@ class Clone:
         return done.stderr
 
     def verify(self) -> subprocess.CompletedProcess[str]:
-        """As docs/releasing.md tells users."""
+        """As docs/internals/releasing.md tells users."""
         return subprocess.run(
             ["sh", "-c", 'minisign -Vm SHA256SUMS -P "$0" && sha256sum -c SHA256SUMS', self.public_key],
             cwd=self.out, capture_output=True, text=True)

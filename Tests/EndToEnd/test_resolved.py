@@ -14,7 +14,7 @@ LIBRARIES = r"""
 export LD_LIBRARY_PATH=$(printf '%s:' /run/resolved/{,usr/}lib/*-linux-gnu{,/systemd})/usr/lib
 """
 
-# Gives us-1 of two-vms.md the set-up that Debian's packages make. It has its own /etc, and /run is the script's.
+# Gives us-1 of two-hosts.md the set-up that Debian's packages make. It has its own /etc, and /run is the script's.
 RESOLVED = r"""
 systemctl() {
   [ "$*" = "restart systemd-resolved" ] || return 1
@@ -64,5 +64,5 @@ def test_the_guide_for_systemd_resolved():
     # The daemon changes to a user of its own.
     needs.other_users()
     guides.run_isolated(
-        LIBRARIES + HOSTS + guides.script("docs/how-to/two-vms.md") + RESOLVED + BEFORE
-        + guides.script("docs/names.md", "systemd-resolved") + AFTER, folders={"resolved": resolved.unpacked()})
+        LIBRARIES + HOSTS + guides.script("docs/start/two-hosts.md") + RESOLVED + BEFORE
+        + guides.script("docs/guides/resolvers.md", "systemd-resolved") + AFTER, folders={"resolved": resolved.unpacked()})

@@ -119,7 +119,7 @@ def doctor(guest):
 
 
 def test_the_package_from_install_to_purge(package, guest, sites):
-    """As in docs/how-to/two-vms.md, but the admin works on the host."""
+    """As in docs/start/two-hosts.md, but the admin works on the host."""
     wait(lambda: fetches(guest, HOST, OTHER, ADDRESSES[OTHER]) and fetches(guest, OTHER, HOST, ADDRESSES[HOST]),
          "both servers answer at their own addresses")
     before = guest.run(NETWORK)

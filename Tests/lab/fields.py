@@ -1,4 +1,4 @@
-"""Builds the table of docs/slices.md.
+"""Builds the table of docs/reference/slices.md.
 
 The manifest's parser is its schema: for a wrong value, its error names the type and the limits, and for an unknown field
 all known ones. Defaults and meanings come from the page; test_documents.py checks the defaults against a peer."""
@@ -10,7 +10,7 @@ import subprocess
 
 from . import clusters
 
-PATH = pathlib.Path(__file__).resolve().parents[2] / "docs" / "slices.md"
+PATH = pathlib.Path(__file__).resolve().parents[2] / "docs" / "reference/slices.md"
 MARK = "<!-- fields -->\n"
 TOO_MANY = 5000
 

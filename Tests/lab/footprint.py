@@ -1,11 +1,11 @@
-"""What a host or a node has in its network and its CNI folders, and which changes docs/footprint.md allows."""
+"""What a host or a node has in its network and its CNI folders, and which changes docs/reference/footprint.md allows."""
 
 import json
 import pathlib
 import re
 from collections.abc import Callable
 
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "footprint.md"
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "reference/footprint.md"
 # Counters of the kernel among its settings.
 COUNTERS = ("net.netfilter.nf_conntrack_count",)
 

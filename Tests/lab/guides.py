@@ -98,4 +98,4 @@ def run_isolated(text, timeout=300, folders=None):
 
 
 def tour():
-    return script("docs/tutorial.md", "The tour")
+    return script("docs/start/tutorial.md", "The tour")

@@ -1,4 +1,4 @@
-"""Runs the tutorial's tour and writes its last commands, with their output, to docs/tour.svg.
+"""Runs the tutorial's tour and writes its last commands, with their output, to docs/images/tour.svg.
 
 As root, from Tests/: python3 -m lab.recording"""
 
@@ -8,7 +8,7 @@ import textwrap
 
 from . import guides
 
-PATH = guides.ROOT / "docs" / "tour.svg"
+PATH = guides.ROOT / "docs" / "images/tour.svg"
 FIRST = "starling apply"
 COLUMNS = 116
 # In pixels.

@@ -1,4 +1,4 @@
-"""Writes docs/cli.md and the tables of configuration.md and slices.md from the programs: python3 -m lab.reference (from Tests/)."""
+"""Writes docs/reference/cli.md and the tables of configuration.md and slices.md from the programs: python3 -m lab.reference (from Tests/)."""
 
 import json
 import pathlib
@@ -10,8 +10,8 @@ import tempfile
 from . import clusters, fields
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
-PATH = DOCS / "cli.md"
-CONFIGURATION = DOCS / "configuration.md"
+PATH = DOCS / "reference/cli.md"
+CONFIGURATION = DOCS / "reference/configuration.md"
 MARK = "<!-- options -->\n"
 HIDDEN = {"help", "version"}
 

@@ -1,4 +1,4 @@
-"""Runs docs/how-to/spread.md while a client in each cluster calls `web`."""
+"""Runs docs/guides/burst.md while a client in each cluster calls `web`."""
 
 import contextlib
 import json
@@ -10,7 +10,7 @@ from . import guides, installed, moving
 from .clusters import binaries, eventually
 from .request_stream import WAIT_SECONDS, Streams
 
-PAGE = "docs/how-to/spread.md"
+PAGE = "docs/guides/burst.md"
 NAMESPACE = "spreading"
 
 

@@ -36,10 +36,10 @@ class Record:
         self.nodes = {node: on_node(node) for node in nodes}
 
     def changes(self, node: Node) -> set[str]:
-        """What differs on the node now. All of it has to be in docs/footprint.md."""
+        """What differs on the node now. All of it has to be in docs/reference/footprint.md."""
         now = on_node(node)
         unlisted = footprint.unlisted(self.nodes[node], now, "On a node")
-        assert not unlisted, f"docs/footprint.md does not list {unlisted}"
+        assert not unlisted, f"docs/reference/footprint.md does not list {unlisted}"
         return footprint.changed(self.nodes[node], now)
 
     def cni_changes(self, node: Node) -> set[str]:

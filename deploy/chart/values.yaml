@@ -17,7 +17,7 @@ networkPolicy: true
 # Keys of annotations that the cluster's webhooks add to the peer's Services, EndpointSlices and gateways.
 allowedAnnotations: []
 
-# How the cluster's DNS forwards slice names; see docs/names.md.
+# How the cluster's DNS forwards slice names; see docs/reference/kubernetes.md#the-clusters-dns.
 dns:
   # none, coredns, coredns-custom or kube-dns. Empty: none.
   adapter: ""
@@ -25,7 +25,7 @@ dns:
   configMaps: []
 
 peer:
-  # Options by their names in the environment, see docs/configuration.md. For example:
+  # Options by their names in the environment, see docs/reference/configuration.md. For example:
   # {STARLING_ADVERTISE: "203.0.113.10:7946", STARLING_LOG_LEVEL: debug}
   options: {}
   # How the peers of other clusters reach this cluster's.

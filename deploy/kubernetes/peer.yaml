@@ -2,7 +2,7 @@
 # its entry in the Secret starling-identity (rbac.yaml), from which it restores its identity after the loss
 # of its volume. Options that differ between clusters are in the ConfigMap starling-peer, which is yours to
 # make: STARLING_ADVERTISE (ADDRESS:7946, where the peers of other clusters reach this cluster's) and what else
-# docs/configuration.md lists. deploy/images makes the image.
+# docs/reference/configuration.md lists. deploy/images makes the image.
 apiVersion: v1
 kind: Service
 metadata:

@@ -112,7 +112,7 @@ final class SpreadInvariants {
   private func canRoll(_ deployment: SimulatedDeployment, hasSpare: Bool) -> Bool {
     guard deployment.cap != nil, !deployment.isBroken, deployment.room >= max(1, deployment.ready)
     else { return false }
-    // A small loss of room stops a rollout as it does without a spread ("Limits" in docs/spread.md).
+    // A small loss of room stops a rollout as it does without a spread ("Limits" in docs/reference/spread.md).
     let (missing, strategy) = (deployment.replicas - deployment.room, deployment.wanted.strategy)
     if deployment.hasLostRoom,
       (1...strategy.unavailable(of: deployment.replicas) + 1).contains(missing)

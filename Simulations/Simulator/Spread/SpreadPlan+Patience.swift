@@ -8,7 +8,7 @@ internal import Slices
 extension SpreadPlan {
   /// For a few reports, half a second apart, and the writes that follow them.
   private static let reportTime: Duration = .seconds(2)
-  /// The Pods of a cluster that returns count only after this time (docs/spread.md).
+  /// The Pods of a cluster that returns count only after this time (docs/reference/spread.md).
   private static let returnTime: Duration = .seconds(15)
 
   /// Returns the longest time from a change of a count or of Pods to the next, without a fault. Pods start or turn out not to fit,

@@ -14,11 +14,11 @@ struct TwinVerdicts {
   private static let proxyLag: Duration = .seconds(3)
   /// From a change anywhere until all nodes follow: 2 s to notice it, and two rounds of a slow agent.
   private static let nodeLag: Duration = .seconds(6)
-  /// `docs/health.md`: three probes in a row fail within this time.
+  /// `docs/reference/health.md`: three probes in a row fail within this time.
   private static let probeLag: Duration = .seconds(2)
-  /// `docs/traffic.md`: borrowed endpoints stay for up to 40 s after a recovery.
+  /// `docs/guides/traffic.md`: borrowed endpoints stay for up to 40 s after a recovery.
   private static let hysteresis: Duration = .seconds(40)
-  /// `docs/traffic.md`: a cluster that is not heard comes last after 15 s, and gossip takes 3 s to miss it.
+  /// `docs/guides/traffic.md`: a cluster that is not heard comes last after 15 s, and gossip takes 3 s to miss it.
   private static let demotion: Duration = .seconds(18)
 
   private unowned let rehearsal: TrafficRehearsal
@@ -86,7 +86,7 @@ struct TwinVerdicts {
       mayLeaveUntil = max(mayLeaveUntil, now)
     }
     var mostReady = cluster.workloads.mostReady[twins.service] ?? 0
-    // `docs/traffic.md`: a single deleted Pod never counts.
+    // `docs/guides/traffic.md`: a single deleted Pod never counts.
     if pods.count(where: \.isLive) == mostReady - 1 { mostReady -= 1 }
     let replicas = cluster.workloads[twins.service].replicas
     let usual = twins.followsReplicas && replicas > 0 ? min(mostReady, replicas) : mostReady
@@ -162,7 +162,7 @@ struct TwinVerdicts {
       return .open(.staleAfterSilence)
     }
     if isOutOfStep(route) { return .open(.spanOutOfStep) }
-    // `docs/nodes.md`: diversions outlive their agent by the time of their lease.
+    // `docs/internals/nodes.md`: diversions outlive their agent by the time of their lease.
     if route.isDiverted, route.node == 0, outage([.agent]) != nil { return .allowed }
     guard let since = outage([.peers, .apiServer]) else { return .violation }
     // Nodes leave a silent cluster by themselves, for the Pods that the last leader has exported.

@@ -20,14 +20,14 @@ struct Cure {
           ? "" : " If the peer is gone for good, revoke its key: `starling revoke`.")
     case .clusterRebuilt:
       "Replace the cluster's peers. Then start the new peer with an empty data directory, and join with the token "
-        + "that this command prints: see docs/how-to/replace-a-cluster.md."
+        + "that this command prints: see docs/guides/replace-a-cluster.md."
     case .gossipUDPBlocked, .tunnelDown, .tunnelDetour:
       facts.addressFault?.advice(port: port)
         ?? "Allow UDP to \(port), also in firewalls in front of the host."
     case .gossipTCPBlocked:
       "Allow TCP to \(port), or set `advertise` to an address that others can reach."
     case .clockOffset: "Set the clock."
-    case .versionSkew: "Finish the upgrade: see docs/how-to/upgrade.md."
+    case .versionSkew: "Finish the upgrade: see docs/guides/upgrade.md."
     case .stateDiffers: "Look for changes that this peer refused."
     case .gatewayDown: "Start the gateway, or correct what stops it."
     case .gatewayDegraded: "Start the gateway. The others carry its traffic meanwhile."
@@ -103,7 +103,7 @@ struct Cure {
         + (facts.firewall == nil ? ", and make the rule permanent." : ".")
     case .routeConflict: "Delete the route, or give the slice another `cidr`."
     case .rangeOverlap: "Give the slice another `cidr`."
-    case .resolverNotForwarding: "Forward the zones to the peer: see docs/names.md."
+    case .resolverNotForwarding: "Forward the zones to the peer: see docs/guides/resolvers.md."
     case .resolverNotAllowed: "Set `standalone.dns.clients: all`, and restart starlingd."
     case .apiServerUnreachable: "Check the API server, and NetworkPolicies in the peer's namespace."
     case .rightsMissing: "Apply Starling's manifests again; with Helm, run `helm upgrade`."
@@ -114,8 +114,8 @@ struct Cure {
         ?? "Label the namespace. If a tool deploys it, add the label to its manifest."
     case .labelNotInGit: "Add the label to the namespace's manifest in Git."
     case .sliceMissing: "Apply the slice. If the label is wrong or left over, correct or remove it."
-    case .sliceStalled: "Correct what the message names: see docs/events.md#a-slice-with-a-spec."
-    case .annotationIgnored: "Correct the annotation: see docs/kubernetes.md#services."
+    case .sliceStalled: "Correct what the message names: see docs/reference/events.md#a-slice-with-a-spec."
+    case .annotationIgnored: "Correct the annotation: see docs/reference/kubernetes.md#services."
     case .reverseZoneMissing:
       "On OpenShift, run `starling install` again. With a DNS of your own, forward the slices' reverse zones to the peers."
     case .clusterDNSNotForwarding:

@@ -1,4 +1,4 @@
-/// The kind of a finding. The names are stable across releases, and `docs/doctor.md` describes each.
+/// The kind of a finding. The names are stable across releases, and `docs/reference/doctor.md` describes each.
 public enum FindingCode: String, CaseIterable, Sendable {
   // Between peers.
   case peerUnreachable = "PeerUnreachable"

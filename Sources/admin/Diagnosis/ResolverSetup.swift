@@ -38,18 +38,18 @@ public struct ResolverSetup: Hashable, Sendable {
 
   /// The advice for a client whose files are not known.
   public static let generalCure =
-    "If `starling doctor` finds no fault, the client's resolver has to forward the zone to the peer: see docs/names.md."
+    "If `starling doctor` finds no fault, the client's resolver has to forward the zone to the peer: see docs/guides/resolvers.md."
 
   /// The advice if programs do not find the names of slices.
   public var cure: String {
     if hasResolvedModule || servers.first == IPAddress("127.0.0.53") {
       return "This host uses systemd-resolved. Set DNS= to the peer's address and "
-        + "Domains=~slice.local ~clusterset.local: see docs/names.md#systemd-resolved."
+        + "Domains=~slice.local ~clusterset.local: see docs/guides/resolvers.md#systemd-resolved."
     }
     guard !sources.isEmpty, sources.filter({ $0 != "files" }).first != "dns" else {
       return Self.generalCure
     }
-    return "Forward the zone to the peer (see docs/names.md), and put dns before the modules that "
+    return "Forward the zone to the peer (see docs/guides/resolvers.md), and put dns before the modules that "
       + "answer for .local in /etc/nsswitch.conf, which has: hosts: \(sources.joined(separator: " "))"
   }
 

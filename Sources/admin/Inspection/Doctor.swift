@@ -25,7 +25,7 @@ package struct Checkup: Sendable {
         let result =
           report.findings.isEmpty
           ? "no findings. To test with traffic: starling verify"
-          : "errors: \(errors), warnings: \(report.findings.count - errors). docs/doctor.md and docs/events.md describe the codes."
+          : "errors: \(errors), warnings: \(report.findings.count - errors). docs/reference/doctor.md and docs/reference/events.md describe the codes."
         return report.findings.map(describe).joined()
           + "\(report.answered) of \(report.peers) peers answered; \(result)\n"
       })

@@ -79,7 +79,7 @@ package struct NameTest {
           add(
             .ok, "this host exports to the slice",
             "note: its own resolver does not find the name (\(lookup.detail)), which only clients "
-              + "need; see docs/names.md, and test a client with --from", "")
+              + "need; see docs/guides/resolvers.md, and test a client with --from", "")
           (place, results) = ("the peer's host", try await probeFromPeer(client))
         } else {
           (place, results) = (origin ?? "this host", own)

@@ -189,7 +189,7 @@ struct ClusterCleanup: Sendable {
     if count > 0 { report("\(left) are clean") }
     guard !down.isEmpty else { return }
     progress.step(
-      "\(context): warning: these nodes are down and keep what docs/footprint.md lists: \(Self.some(down))"
+      "\(context): warning: these nodes are down and keep what docs/reference/footprint.md lists: \(Self.some(down))"
     )
   }
 

@@ -97,7 +97,7 @@ public struct Removal: Sendable {
       throw AdminError(
         .failed, "\(context): Helm installed Starling there; nothing was changed",
         fix:
-          "Remove it as docs/kubernetes.md says, then: helm uninstall starling -n \(ClusterSurvey.namespace)"
+          "Remove it as docs/guides/helm.md says, then: helm uninstall starling -n \(ClusterSurvey.namespace)"
       )
     }
   }

@@ -12,7 +12,7 @@ public enum PacketKind: UInt8, Sendable {
 }
 
 /// The 16 authenticated bytes in front of a data or session packet. They are not encrypted, because
-/// the receiver selects the key and the replay window by them. `docs/protocol.md` has the layout.
+/// the receiver selects the key and the replay window by them. `docs/internals/protocol.md` has the layout.
 public struct PacketHeader: Hashable, Sendable {
   public static let size = 16
   public static let tagSize = 16

@@ -6,7 +6,7 @@ import Tunnel
 @testable import Host
 @testable import TunnelIO
 
-/// Every metric stands in docs/metrics.md.
+/// Every metric stands in docs/reference/metrics.md.
 @Suite(.adapter) struct DocumentedMetricsTests {
   private static let root = URL(filePath: #filePath).resolvingSymlinksInPath()
     .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
@@ -14,7 +14,7 @@ import Tunnel
 
   private static func documented() throws -> Set<String> {
     let text = try String(
-      contentsOf: root.appending(path: "docs/metrics.md"), encoding: .utf8)
+      contentsOf: root.appending(path: "docs/reference/metrics.md"), encoding: .utf8)
     return Set(text.matches(of: /starling_[a-z_]+/).map { String($0.output) })
   }
 
@@ -29,7 +29,7 @@ import Tunnel
     }
     #expect(names.count > 20)
     let missing = names.subtracting(try Self.documented()).sorted()
-    #expect(missing.isEmpty, "not in docs/metrics.md: \(missing.joined(separator: ", "))")
+    #expect(missing.isEmpty, "not in docs/reference/metrics.md: \(missing.joined(separator: ", "))")
   }
 
   /// Those of tunnels and services, whose names are put together.
@@ -61,6 +61,6 @@ import Tunnel
     let names = Set(registry.families().map(\.name))
     #expect(names.count > 25)
     let missing = names.subtracting(try Self.documented()).sorted()
-    #expect(missing.isEmpty, "not in docs/metrics.md: \(missing.joined(separator: ", "))")
+    #expect(missing.isEmpty, "not in docs/reference/metrics.md: \(missing.joined(separator: ", "))")
   }
 }

@@ -1,6 +1,6 @@
 # All of Starling in one cluster: kubectl apply --server-side --force-conflicts -k deploy/kubernetes. Nothing in here
 # differs between clusters: a cluster's own settings are in the ConfigMap starling-peer and the Secret starling-join, see
-# docs/kubernetes.md.
+# docs/guides/helm.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -43,7 +43,7 @@ extension Explanation {
       where !(found.isNotSpanning && endsAtLocalService) {
         add(
           .warning, "the Service serves all of its clients", found.message,
-          fix: "See \(found.code) in docs/events.md.")
+          fix: "See \(found.code) in docs/reference/events.md.")
       }
     } else if let known, known.copy == nil, Self.isMisspelled(name, of: known, local) {
       add(
@@ -218,7 +218,7 @@ extension Explanation {
       add(
         imported.clusters.contains(local.cluster) ? .warning : .failed,
         "Pods of other clusters can be reached by name", "this cluster has no node agents",
-        fix: "Export a Service with a ClusterIP: see docs/gateway-path.md.")
+        fix: "Export a Service with a ClusterIP: see docs/guides/gateway-path.md.")
     }
     if let export = copy.flatMap(imported.export(of:)) {
       return explain(copy: export, of: imported, in: slice, local)

@@ -81,7 +81,7 @@ extension Explanation {
       add(
         .failed, title, "the peer has not created the Service \(service)",
         fix:
-          "It may leave the name to its owner, or spare a quota: see docs/ordinary-names.md, and "
+          "It may leave the name to its owner, or spare a quota: see docs/guides/ordinary-names.md, and "
           + "kubectl -n \(service.namespace) describe serviceimport \(service.name)")
     case .missing: add(.failed, title, "this cluster has no Service \(service)", fix: turnOn)
     case .own where !slice.dns.ordinaryNames:

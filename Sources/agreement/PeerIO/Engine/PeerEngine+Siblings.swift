@@ -7,7 +7,7 @@ internal import Sockets
 internal import Synchronization
 internal import Wire
 
-/// Several peers of one cluster behind one address. See "A shared address" in docs/protocol.md.
+/// Several peers of one cluster behind one address. See "A shared address" in docs/internals/protocol.md.
 extension PeerEngine {
   struct SiblingState {
     /// The argument of the last `setSiblings`.

@@ -1,6 +1,6 @@
 internal import Base
 
-/// Which held changesets count, kept incrementally: the rules of `docs/state.md` on an index by grant.
+/// Which held changesets count, kept incrementally: the rules of `docs/internals/state.md` on an index by grant.
 ///
 /// An ordinary write costs the few floors on its grant, a floor the changesets that it voids, a revocation its subtree.
 /// `steps` counts it. The rules are well founded: whether something counts depends only on its ancestors in the chain of grants, and

@@ -9,7 +9,7 @@ internal import Slices
 internal import Standalone
 
 /// Keeps what slices need on a standalone host beside their devices and packet rules: routes and filters that stop their
-/// packets from leaving outside a tunnel, and forwarding for guests. `docs/footprint.md` lists it all.
+/// packets from leaving outside a tunnel, and forwarding for guests. `docs/reference/footprint.md` lists it all.
 actor HostKeeper {
   private let path: String
   private let logger: Logger
