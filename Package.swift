@@ -76,7 +76,7 @@ let folders: [String: Set<String>] = [
   "agreement": [
     "CLZ4", "Membership", "Peer", "PeerIO", "Replication", "SetReconciliation", "Wire",
   ],
-  "slices": ["Controller", "Naming", "Slices", "SlicesIO"],
+  "slices": ["Controller", "Naming", "Planning", "Slices", "SlicesIO"],
   "datapath": [
     "CBoringGCM", "CIPsecMB", "CNode", "Connections", "ConnectionsIO", "COpenSSL", "Netlink",
     "NetlinkIO", "NodeHost",
@@ -85,8 +85,9 @@ let folders: [String: Set<String>] = [
     "Tunnel", "TunnelIO",
   ],
   "kubernetes": ["Feeds", "Kubernetes", "KubernetesIO", "Operator"],
+  "diagnosis": ["Diagnosis", "DiagnosisIO"],
   "admin": [
-    "Admin", "Diagnosis", "DiagnosisIO", "Inspection", "Installer", "InstallerIO", "Manifests",
+    "Admin", "Inspection", "Installer", "InstallerIO", "Manifests",
     "Migration",
   ],
   "programs": ["Daemon", "starling", "starling-cni", "starling-node"],
@@ -121,6 +122,14 @@ func tests(
     swiftSettings: settings + indexed + (computes ? optimised : [.unsafeFlags(["-Onone"])]))
 }
 
+func adapterTests(
+  _ name: String, _ dependencies: [Target.Dependency], resources: [Resource] = []
+) -> Target {
+  let target = tests(name, dependencies + ["Fixtures"], resources: resources)
+  target.path = "Tests/Adapters/\(name)Tests"
+  return target
+}
+
 let package = Package(
   name: "starling",
   platforms: [.macOS(.v15)],
@@ -140,9 +149,9 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
     // Exact: CBoringGCM declares functions of its private BoringSSL, and a changed signature would still link.
     .package(url: "https://github.com/apple/swift-crypto", exact: "4.5.2"),
+    .package(url: "https://github.com/apple/swift-http-structured-headers", from: "1.7.0"),
     .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
-    .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
     .package(url: "https://github.com/apple/swift-nio-extras", from: "1.35.2"),
     .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
@@ -178,14 +187,15 @@ let package = Package(
     core("SetReconciliation", ["Base"], computes: true),
     core("Replication", ["Base", "SetReconciliation"], computes: true),
     core("Slices", ["Base", "Replication"]),
+    core("Planning", ["Base", "Replication", "Slices"]),
     core("Naming", ["Base", "Slices"]),
     core("Tunnel", ["Base"], computes: true),
-    core("Kubernetes", ["Base", "Slices"]),
+    core("Kubernetes", ["Base"]),
     core(
       "Operator",
       [
-        "Base", "Controller", "Kubernetes", "Membership", "NodeObjects", "Replication", "Slices",
-        "Tunnel",
+        "Base", "Controller", "Kubernetes", "Membership", "NodeObjects", "Planning", "Replication",
+        "Slices", "Tunnel",
       ]),
     core("Installer", ["Base", "Kubernetes", "Operator", "Slices"]),
     core("Netlink", ["Base"]),
@@ -197,8 +207,11 @@ let package = Package(
       "Peer", ["Base", "Membership", "Replication", "SetReconciliation", "Slices"], computes: true),
     core(
       "Diagnosis",
-      ["Base", "Connections", "Kubernetes", "Naming", "Nodes", "Operator", "Slices", "Tunnel"]),
-    core("Migration", ["Base", "Slices"]),
+      [
+        "Base", "Connections", "Kubernetes", "Naming", "Nodes", "Operator", "Slices", "Standalone",
+        "Tunnel",
+      ]),
+    core("Migration", ["Base", "Planning", "Slices"]),
     core(
       "Controller", ["Base", "Membership", "Naming", "Peer", "Replication", "Slices", "Tunnel"]),
 
@@ -210,7 +223,7 @@ let package = Package(
         .product(name: "SwiftProtobuf", package: "swift-protobuf"),
       ], exclude: ["Schema"], swiftSettings: settings),
 
-    // The adapters. X decides, XIO does; each outside library is used by one of them.
+    // The adapters. X decides, XIO does.
     adapter("POSIX", ["Base"], []),
     adapter("SlicesIO", ["Base", "POSIX", "Slices"], []),
     adapter("NetlinkIO", ["Base", "Netlink", "POSIX"], []),
@@ -220,7 +233,6 @@ let package = Package(
       "Host", ["Base", "POSIX"],
       [
         .product(name: "Logging", package: "swift-log"),
-        .product(name: "CoreMetrics", package: "swift-metrics"),
         .product(name: "Subprocess", package: "swift-subprocess"),
         .product(name: "Yams", package: "Yams"),
       ]),
@@ -243,6 +255,7 @@ let package = Package(
         .product(name: "HummingbirdCore", package: "hummingbird"),
         .product(name: "Logging", package: "swift-log"),
         .product(name: "NIOHTTPTypes", package: "swift-nio-extras"),
+        .product(name: "RawStructuredFieldValues", package: "swift-http-structured-headers"),
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
       ] + nio("NIOCore", "NIOPosix", "NIOSSL")),
     adapter(
@@ -291,7 +304,7 @@ let package = Package(
       "DiagnosisIO",
       [
         "Base", "Connections", "Diagnosis", "Host", "Naming", "Netlink", "Nodes", "POSIX", "Slices",
-        "Sockets",
+        "Sockets", "Standalone",
       ],
       [
         .product(name: "AsyncHTTPClient", package: "async-http-client"),
@@ -301,11 +314,10 @@ let package = Package(
       "Daemon",
       [
         "API", "Base", "Connections", "ConnectionsIO", "Controller", "Diagnosis", "DiagnosisIO",
-        "Feeds", "Host", "Identity",
-        "Kubernetes", "KubernetesIO", "Membership", "Naming", "Netlink", "NetlinkIO", "Nodes",
-        "Operator", "Peer", "PeerIO", "POSIX", "Replication", "SetReconciliation", "Slices",
-        "SlicesIO", "Sockets",
-        "Standalone", "Tunnel", "TunnelIO", "Wire",
+        "Feeds", "Host", "Identity", "Kubernetes", "KubernetesIO", "Membership", "Naming",
+        "Netlink", "NetlinkIO", "Nodes", "Operator", "Peer", "PeerIO", "Planning", "POSIX",
+        "Replication", "SetReconciliation", "Slices", "SlicesIO", "Sockets", "Standalone", "Tunnel",
+        "TunnelIO", "Wire",
       ],
       [
         .product(name: "AsyncHTTPClient", package: "async-http-client"),
@@ -315,8 +327,8 @@ let package = Package(
     adapter(
       "Admin",
       [
-        "API", "Base", "Host", "Identity", "Kubernetes", "KubernetesIO", "Migration",
-        "Peer", "PeerIO", "POSIX", "Replication", "Slices", "Wire",
+        "API", "Base", "Host", "Identity", "Kubernetes", "KubernetesIO", "Migration", "Peer",
+        "PeerIO", "Planning", "POSIX", "Replication", "Slices", "Wire",
       ],
       [.product(name: "AsyncHTTPClient", package: "async-http-client")]
         + nio("NIOCore", "NIOHTTP1", "NIOSSL")),
@@ -370,8 +382,7 @@ let package = Package(
       name: "starling-node",
       dependencies: [
         "Base", "Connections", "ConnectionsIO", "Netlink", "NetlinkIO", "NodeHost", "NodeObjects",
-        "Nodes", "POSIX", "Slices",
-        "SlicesIO",
+        "Nodes", "POSIX", "Slices", "SlicesIO",
       ],
       swiftSettings: settings, linkerSettings: nodeExecutable),
     .executableTarget(
@@ -382,8 +393,8 @@ let package = Package(
       name: "Simulator",
       dependencies: [
         "Base", "Controller", "Kubernetes", "Membership", "Naming", "NodeObjects", "Nodes",
-        "Operator", "Peer",
-        "Replication", "SetReconciliation", "Slices", "Standalone", "Tunnel",
+        "Operator", "Peer", "Planning", "Replication", "SetReconciliation", "Slices", "Standalone",
+        "Tunnel",
       ],
       path: "Simulations/Simulator", swiftSettings: settings + optimised),
     .executableTarget(
@@ -413,61 +424,107 @@ let package = Package(
     tests("Membership", ["Base"]),
     tests(
       "Replication", ["Base", "SetReconciliation"], resources: [.copy("Vectors")], computes: true),
-    tests("Slices", ["Base", "Diagnosis", "Migration", "Operator", "Replication", "Tunnel"]),
+    tests(
+      "Slices",
+      [
+        "Base", "Controller", "Diagnosis", "Migration", "Operator", "Planning", "Replication",
+        "Standalone", "Tunnel",
+      ]),
     tests("Naming", ["Base", "Slices"]),
     tests(
-      "Controller", ["Base", "Membership", "Naming", "Peer", "Replication", "Slices", "Tunnel"]),
+      "Controller",
+      ["Base", "Membership", "Naming", "Peer", "Planning", "Replication", "Slices", "Tunnel"]),
     tests("Tunnel", ["Base", "Simulator"], computes: true),
     tests("Kubernetes", ["Base", "Replication", "Slices"]),
     tests(
       "Operator",
       [
         "Base", "Controller", "Kubernetes", "Membership", "Naming", "NodeObjects", "Nodes", "Peer",
-        "Replication",
-        "Slices", "Tunnel",
+        "Planning", "Replication", "Slices", "Tunnel",
       ]),
     tests("Installer", ["Base", "Kubernetes", "Operator", "Slices"]),
     tests("InstallerIO", ["Base", "Installer", "Kubernetes"]),
     tests("Connections", ["Base", "Slices"]),
     tests(
       "Diagnosis",
-      ["Base", "Connections", "Kubernetes", "Nodes", "Operator", "Replication", "Slices", "Tunnel"]),
-    tests("Standalone", ["Base", "Controller", "Netlink", "Replication", "Slices"]),
+      [
+        "Base", "Connections", "Kubernetes", "Nodes", "Operator", "Planning", "Replication",
+        "Slices", "Tunnel",
+      ]),
+    tests("Standalone", ["Base", "Controller", "Netlink", "Planning", "Replication", "Slices"]),
     tests("Nodes", ["Base", "Kubernetes", "Netlink", "NodeObjects", "Slices"]),
     tests(
       "Peer",
       ["Base", "Membership", "Replication", "SetReconciliation", "Simulator", "Slices"],
       computes: true),
     tests("Wire", ["Base", "Membership", "Peer", "Replication", "SetReconciliation"]),
-    tests(
-      "Daemon",
-      [
-        "Admin", "API", "Base", "CLinux", "CNode", "Controller", "Feeds", "Host",
-        "Identity", "Installer", "InstallerIO", "Kubernetes",
-        "KubernetesIO", "Membership", "Naming", "NodeHost", "NodeObjects", "Nodes", "Operator",
-        "Peer", "PeerIO",
-        "POSIX", "Replication", "Slices", "Sockets", "Tunnel", "TunnelIO", "Wire",
+
+    // The tests of adapters, and what they share.
+    .testTarget(
+      name: "Fixtures",
+      dependencies: [
+        "Admin", "API", "Base", "CLinux", "CNode", "Host", "Identity", "KubernetesIO",
+        "Replication", "Slices", "Sockets", "TunnelIO", "Wire",
         .product(name: "AsyncHTTPClient", package: "async-http-client"),
-        .product(name: "Crypto", package: "swift-crypto"),
-        .product(name: "GRDB", package: "GRDB.swift"),
-        .product(name: "GRDBSQLite", package: "GRDB.swift"),
+        .product(name: "Logging", package: "swift-log"),
+        .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+      ] + nio("NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL"), path: "Tests/Adapters/Fixtures",
+      swiftSettings: settings + indexed + [.unsafeFlags(["-Onone"])]),
+    adapterTests(
+      "Admin",
+      [
+        "API", "Base", "Daemon", "Host", "Identity", "Installer", "InstallerIO", "Kubernetes",
+        "KubernetesIO", "Operator", "PeerIO", "Planning", "POSIX", "Replication", "Slices",
+        "Tunnel", "TunnelIO", "Wire",
+      ]),
+    adapterTests(
+      "API",
+      [
+        "Admin", "Base", "Host", "Identity", "Replication", "Sockets", "TunnelIO",
+        .product(name: "AsyncHTTPClient", package: "async-http-client"),
         .product(name: "HTTPTypes", package: "swift-http-types"),
+        .product(name: "Logging", package: "swift-log"),
         .product(name: "NIOHTTPTypes", package: "swift-nio-extras"),
         .product(name: "NIOHTTPTypesHTTP1", package: "swift-nio-extras"),
+      ] + nio("NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix")),
+    adapterTests(
+      "Daemon",
+      [
+        "Admin", "API", "Base", "Controller", "Feeds", "Host", "Identity", "InstallerIO",
+        "Kubernetes", "KubernetesIO", "Membership", "Naming", "NodeHost", "NodeObjects", "Nodes",
+        "Operator", "Peer", "PeerIO", "Planning", "POSIX", "Replication", "Slices", "Sockets",
+        "Tunnel", "TunnelIO", "Wire",
+        .product(name: "Crypto", package: "swift-crypto"),
         .product(name: "Logging", package: "swift-log"),
-        .product(name: "CoreMetrics", package: "swift-metrics"),
-        .product(name: "NIOCore", package: "swift-nio"),
-        .product(name: "NIOEmbedded", package: "swift-nio"),
-        .product(name: "NIOHTTP1", package: "swift-nio"),
-        .product(name: "NIOPosix", package: "swift-nio"),
-        .product(name: "NIOSSL", package: "swift-nio-ssl"),
-        .product(name: "NIOWebSocket", package: "swift-nio"),
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
         .product(name: "SwiftASN1", package: "swift-asn1"),
         .product(name: "X509", package: "swift-certificates"),
-      ],
-      resources: [
-        .copy("Network/Messages-0.1.0.txt"), .copy("Storage/Release-0.1.0"),
+      ] + nio("NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix", "NIOSSL", "NIOWebSocket")),
+    adapterTests(
+      "Host",
+      [
+        "Base", "NodeHost", "Tunnel", "TunnelIO",
+        .product(name: "Logging", package: "swift-log"),
+      ]),
+    adapterTests(
+      "Identity",
+      [
+        "Base", "Host", "POSIX", "Wire",
+      ]),
+    adapterTests(
+      "PeerIO",
+      [
+        "Admin", "API", "Base", "Daemon", "Host", "Identity", "Membership", "NodeHost", "Peer",
+        "POSIX", "Replication", "Slices", "Sockets", "TunnelIO", "Wire",
+        .product(name: "GRDB", package: "GRDB.swift"),
+        .product(name: "GRDBSQLite", package: "GRDB.swift"),
+        .product(name: "Logging", package: "swift-log"),
+      ] + nio("NIOCore", "NIOPosix"),
+      resources: [.copy("Network/Messages-0.1.0.txt"), .copy("Storage/Release-0.1.0")]),
+    adapterTests(
+      "TunnelIO",
+      [
+        "Base", "CLinux", "Identity", "Operator", "Tunnel",
       ]),
   ]
 )

@@ -314,7 +314,7 @@ MUTANTS = [
         "local: services, endpoints: MUTANT ? [] : endpoints,",
     ),
     (
-        "controller: every namespace enters a slice", "Sources/slices/Slices/Reconcile/NodeRouteReconciler.swift",
+        "controller: every namespace enters a slice", "Sources/datapath/Standalone/Rules/HostSlices.swift",
         "if member.includes(namespace: owner.key) {",
         "if MUTANT || member.includes(namespace: owner.key) {",
     ),

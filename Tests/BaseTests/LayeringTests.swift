@@ -6,7 +6,7 @@ import Testing
   private static let cores: Set<String> = [
     "Base", "Connections", "Controller", "Diagnosis", "Installer", "Kubernetes", "Membership",
     "Migration",
-    "Naming", "Netlink", "NodeObjects", "Nodes", "Operator", "Peer", "Replication",
+    "Naming", "Netlink", "NodeObjects", "Nodes", "Operator", "Peer", "Planning", "Replication",
     "SetReconciliation", "Slices", "Standalone", "Tunnel",
   ]
 

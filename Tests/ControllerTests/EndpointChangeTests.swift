@@ -1,5 +1,6 @@
 import Base
 import Controller
+import Planning
 import Replication
 import Slices
 import Testing

@@ -1,6 +1,7 @@
 import Base
 import Controller
 import Naming
+import Planning
 import Replication
 import Slices
 import Testing

@@ -3,6 +3,7 @@ import Controller
 import Membership
 import Naming
 import Peer
+import Planning
 import Replication
 import Slices
 import Testing

@@ -1,6 +1,7 @@
 import Base
 import Diagnosis
 import Kubernetes
+import Planning
 import Replication
 import Slices
 

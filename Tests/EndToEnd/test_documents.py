@@ -155,7 +155,7 @@ class Documents(unittest.TestCase):
                 self.assertIn(name, described)
 
     def test_every_finding_is_described(self):
-        codes = re.findall(r'= "(\w+)"', (ROOT / "Sources/admin/Diagnosis/FindingCode.swift").read_text())
+        codes = re.findall(r'= "(\w+)"', (ROOT / "Sources/diagnosis/Diagnosis/FindingCode.swift").read_text())
         self.assertEqual(re.findall(r"^### (.*)", (ROOT / "docs/reference/doctor.md").read_text(), re.M), codes)
 
     def test_every_reason_is_described(self):

@@ -2,6 +2,7 @@ import Base
 import Controller
 import Kubernetes
 import Operator
+import Planning
 import Replication
 import Slices
 import Synchronization

@@ -1,6 +1,7 @@
 import Base
 import Kubernetes
 import Operator
+import Planning
 import Replication
 import Slices
 import Testing

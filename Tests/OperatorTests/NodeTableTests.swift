@@ -3,6 +3,7 @@ import Controller
 import Kubernetes
 import NodeObjects
 import Nodes
+import Planning
 import Replication
 import Slices
 import Testing

@@ -3,6 +3,7 @@ import Controller
 import Kubernetes
 import Nodes
 import Operator
+import Planning
 import Replication
 import Slices
 

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Simulator
 
-/// What a site's peer, controller and gateway send together without traffic. The goals are those of docs/reference/performance.md.
+/// What a site's peer, controller and gateway send together without traffic.
 @Suite struct IdleSiteTests {
   private static let (sites, seconds) = (10, 300)
 

@@ -3,6 +3,8 @@ import Replication
 import Slices
 import Testing
 
+@testable import Planning
+
 /// A peer of one cluster, which keeps the cluster's record as its release does.
 private struct Sibling {
   let own: ClusterInfo

@@ -1,6 +1,7 @@
 import Base
 import Testing
 
+@testable import Planning
 @testable import Slices
 
 @Suite struct AccessTests {

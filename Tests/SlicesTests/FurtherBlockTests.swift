@@ -4,6 +4,8 @@ import Replication
 import Slices
 import Testing
 
+@testable import Planning
+
 /// Clusters a and b have the blocks 0 and 1 of the slice blue.
 @Suite struct FurtherBlockTests {
   private var world = World()

@@ -4,6 +4,8 @@ import Slices
 import Testing
 import Tunnel
 
+@testable import Planning
+
 @Suite struct GatewayLoadTests {
   private let names = (0..<250).map { "c\($0)" }
 

@@ -3,6 +3,8 @@ import Replication
 import Slices
 import Testing
 
+@testable import Planning
+
 @Suite struct PlanTests {
   @Test func slicesFollowTheirQoSProfile() throws {
     var world = World()

@@ -3,6 +3,8 @@ import Replication
 import Slices
 import Testing
 
+@testable import Planning
+
 @Suite struct PlannerTests {
   /// The expected conflicts come from a comparison of all pairs. Slices move, so that claims are also given up.
   @Test func findsEveryConflictAndNoOther() throws {

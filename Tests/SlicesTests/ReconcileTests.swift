@@ -1,6 +1,8 @@
 import Base
+import Controller
 import Replication
 import Slices
+import Standalone
 import Testing
 
 @Suite struct ReconcileTests {
@@ -185,13 +187,13 @@ import Testing
     let services = try local()
     let endpoints = export(&world, services, &allocators).endpoints
     NodeAddresses.allot(
-      [NodeRouteReconciler.nodeName: [:]], world.view, cluster: "a", allocators: &allocators)
-    let desired = NodeRouteReconciler.desired(
+      [HostSlices.nodeName: [:]], world.view, cluster: "a", allocators: &allocators)
+    let desired = HostSlices.desired(
       world.view, cluster: "a", local: services, endpoints: endpoints, allocators: allocators)
     let node = try #require(desired.first)
     #expect(node.sources.map { "\($0)" } == ["192.168.0.1", "192.168.9.9"])
     #expect(node.block.contains(node.nodeAddress) && node.nodeAddress != node.gatewayAddress)
-    let rules = NodeRules.script(desired)
+    let rules = HostSliceRules.script(desired)
     #expect(rules.contains("elements = { \(endpoints[0].address) : 192.168.0.1 }"))
     #expect(rules.contains("snat ip to \(node.nodeAddress)"))
     #expect(rules.contains("192.168.0.1 . tcp . 5432"))

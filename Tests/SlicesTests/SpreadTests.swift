@@ -3,6 +3,8 @@ import Replication
 import Slices
 import Testing
 
+@testable import Planning
+
 @Suite struct SpreadTests {
   private static let web = DeploymentName(namespace: "shop", name: "web")
 

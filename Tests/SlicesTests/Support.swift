@@ -3,6 +3,8 @@ import Replication
 import Slices
 import Testing
 
+@testable import Planning
+
 /// Registers of a small world: clusters that joined, slices applied through plans.
 struct World {
   var table = RegisterTable()

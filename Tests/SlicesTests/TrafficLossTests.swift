@@ -3,6 +3,8 @@ import Replication
 import Slices
 import Testing
 
+@testable import Planning
+
 /// Slice blue of a, b and c, in which b exports shop/web and c exports pay/db.
 @Suite struct TrafficLossTests {
   var world = World(clusters: ["a", "b", "c", "d"])

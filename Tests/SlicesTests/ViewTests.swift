@@ -1,4 +1,5 @@
 import Base
+import Planning
 import Replication
 import Slices
 import Testing

@@ -8,10 +8,10 @@ private func range(_ text: String) throws -> IPPrefix { try #require(IPPrefix(te
 private func address(_ text: String) throws -> IPAddress { try #require(IPAddress(text)) }
 
 struct GuardTests {
-  let blue: NodeSlice
+  let blue: HostSlice
 
   init() throws {
-    blue = NodeSlice(
+    blue = HostSlice(
       slice: "blue", device: "sl-blue", gatewayAddress: try address("10.11.0.1"),
       cidr: try range("10.11.0.0/16"), block: try range("10.11.0.0/20"),
       nodeAddress: try address("10.11.0.9"),

@@ -1,5 +1,6 @@
 import Base
 import Controller
+import Planning
 import Replication
 import Slices
 import Standalone
@@ -98,7 +99,7 @@ import Testing
     let block = try #require(ClustersetView(registers).slices["blue"]?.member("b")?.block)
     var export = ServiceExport(cluster: "b", service: db, ports: [ServicePort(port: 5432)])
     set("slice/blue/export/b/shop/db", export.value, in: .slice("blue"))
-    var (planner, seen) = (HostPlanner(cluster: "a"), Set<[NodeSlice]>())
+    var (planner, seen) = (HostPlanner(cluster: "a"), Set<[HostSlice]>())
     let steps: [(offset: UInt128, isNew: Bool, withdrawn: UInt128?)] = [
       (40, true, nil), (41, true, 40), (41, false, nil),
     ]

@@ -4,11 +4,11 @@ import Standalone
 import Testing
 
 @Suite struct RuleLoaderTests {
-  private func slice(_ name: String, sources: Int = 1) throws -> NodeSlice {
+  private func slice(_ name: String, sources: Int = 1) throws -> HostSlice {
     let cidr = try #require(IPPrefix("10.11.0.0/16"))
     let block = try #require(IPPrefix("10.11.0.0/24"))
     let address = try #require(IPAddress("10.11.0.1"))
-    return NodeSlice(
+    return HostSlice(
       slice: name, device: "st-\(name)", gatewayAddress: address, cidr: cidr, block: block,
       nodeAddress: address, sources: (0..<sources).map { IPAddress(v4: UInt32($0)) }, endpoints: [])
   }
@@ -19,7 +19,7 @@ import Testing
     var runs = 0
 
     /// Runs the loader's steps, and returns the failure that they end with.
-    mutating func load(_ slices: [NodeSlice], _ loader: inout RuleLoader) -> String? {
+    mutating func load(_ slices: [HostSlice], _ loader: inout RuleLoader) -> String? {
       var step = loader.begin(slices)
       while true {
         switch step {
@@ -51,7 +51,7 @@ import Testing
     #expect(loader.refused["bad"]?.reason == "too bad")
     // The good one is in force as it should be, the bad one as it was.
     #expect(loader.inForce == ["blue": next[0], "bad": good[1]])
-    #expect(kernel.loaded.last == NodeRules.script([next[0], good[1]]))
+    #expect(kernel.loaded.last == HostSliceRules.script([next[0], good[1]]))
     let runs = kernel.runs
     #expect(kernel.load(next, &loader) == nil)
     #expect(kernel.runs == runs)
@@ -59,7 +59,7 @@ import Testing
     #expect(loader.refused.isEmpty)
     #expect(kernel.loaded.last == "delete element inet starling src-blue { 0.0.0.1, 0.0.0.2 }\n")
     #expect(kernel.load([], &loader) == nil)
-    #expect(kernel.loaded.last == NodeRules.removal)
+    #expect(kernel.loaded.last == HostSliceRules.removal)
   }
 
   @Test func aChangeOfAccessLeavesTheOtherTableAlone() throws {
@@ -68,11 +68,11 @@ import Testing
     for access in [AccessFilter(["enforced": true]), nil] {
       blue.access = access
       #expect(kernel.load([blue], &loader) == nil)
-      #expect(kernel.loaded.last == NodeRules.access([blue]).text)
+      #expect(kernel.loaded.last == HostSliceRules.access([blue]).text)
       #expect(loader.inForce == ["blue": blue])
     }
     loader.forget()
-    #expect(loader.begin([blue]) == .load(NodeRules.script([blue])))
+    #expect(loader.begin([blue]) == .load(HostSliceRules.script([blue])))
   }
 
   @Test func anEditThatTheKernelRefusesIsFollowedByAllRules() throws {
@@ -80,7 +80,7 @@ import Testing
     #expect(kernel.load([try slice("blue", sources: 2)], &loader) == nil)
     let next = try [slice("blue")]
     #expect(loader.begin(next) == .load("delete element inet starling src-blue { 0.0.0.1 }\n"))
-    #expect(loader.advance(failure: "no such element") == .load(NodeRules.script(next)))
+    #expect(loader.advance(failure: "no such element") == .load(HostSliceRules.script(next)))
     #expect(loader.advance(failure: nil) == .done(failure: nil) && loader.lagging.isEmpty)
   }
 
@@ -127,10 +127,10 @@ import Testing
       blue.endpoints.sort { $0.address < $1.address }
       blue.sources = Set(blue.endpoints.map(\.target)).sorted()
       blue.findMembers(in: nil, withdrawn: []) { $0.value == 0xc0a8_0000 }
-      let (rules, before) = parts(of: NodeRules.ownScript([old]))
+      let (rules, before) = parts(of: HostSliceRules.ownScript([old]))
       var elements = before
-      let wanted = parts(of: NodeRules.ownScript([blue]))
-      guard let edits = NodeRules.edits(from: [old], to: [blue]) else {
+      let wanted = parts(of: HostSliceRules.ownScript([blue]))
+      guard let edits = HostSliceRules.edits(from: [old], to: [blue]) else {
         #expect(rules != wanted.rules)
         continue
       }
@@ -150,9 +150,9 @@ import Testing
   @Test func aFailureOfNoSliceIsReportedAndChangesNothing() throws {
     var loader = RuleLoader()
     let slices = try [slice("blue")]
-    #expect(loader.begin(slices) == .load(NodeRules.script(slices)))
-    #expect(loader.advance(failure: "not root") == .check(NodeRules.removal))
-    #expect(loader.advance(failure: nil) == .check(NodeRules.script(slices)))
+    #expect(loader.begin(slices) == .load(HostSliceRules.script(slices)))
+    #expect(loader.advance(failure: "not root") == .check(HostSliceRules.removal))
+    #expect(loader.advance(failure: nil) == .check(HostSliceRules.script(slices)))
     #expect(loader.advance(failure: nil) == .done(failure: "not root"))
     #expect(loader.lagging == ["blue"])
     #expect(loader.refused.isEmpty && loader.inForce.isEmpty)

@@ -18,6 +18,9 @@ USUAL = ("not kubernetes and not full and not slow", "kubernetes and smoke")
 FULL = ("not kubernetes and not slow", "kubernetes and not slow")
 SLOW = ("not kubernetes and slow", "kubernetes and slow")
 
+# The targets in Tests/Adapters.
+ADAPTER_TESTS = r"(Admin|API|Daemon|Host|Identity|PeerIO|TunnelIO)Tests\."
+
 CLUSTER_PARTS, MUTANT_PARTS = 10, 6
 # Host tests wait more than they compute. Clusters compute, so one lab runs at a time.
 SIDE_BY_SIDE = ["-n", "4", "--dist", "loadfile"]
@@ -91,11 +94,11 @@ class Tiers:
             return
         self.run.start("warnings", "sh", "-c", NO_WARNINGS).wait()
         # The order of hash tables is the only chance in these tests.
-        cores = self._swift("cores", r"^DaemonTests\.", *IDLE, "env", "SWIFT_DETERMINISTIC_HASHING=1")
+        cores = self._swift("cores", f"^{ADAPTER_TESTS}", *IDLE, "env", "SWIFT_DETERMINISTIC_HASHING=1")
         seeds = self.run.start("seeds", *IDLE, "deploy/swarm")
         starts_servers = has_api_servers and not os.environ.get("STARLING_TEST_KUBECONFIGS")
         servers = ["deploy/lab", "--api-servers"] if starts_servers else []
-        self._swift("adapters", r"^(?!DaemonTests\.)", *servers).wait(SWIFT_SILENCE_SECONDS)
+        self._swift("adapters", f"^(?!{ADAPTER_TESTS})", *servers).wait(SWIFT_SILENCE_SECONDS)
         self._pytest("hosts", hosts, *SIDE_BY_SIDE)
         if clusters:
             self._pytest("clusters", clusters)

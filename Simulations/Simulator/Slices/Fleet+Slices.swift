@@ -1,5 +1,6 @@
 internal import Base
 internal import Peer
+internal import Planning
 public import Replication
 internal import Slices
 

@@ -1,5 +1,6 @@
 internal import Base
 internal import Peer
+internal import Planning
 internal import Replication
 internal import Slices
 

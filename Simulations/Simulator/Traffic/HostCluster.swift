@@ -17,7 +17,7 @@ final class HostCluster: TrafficCluster, SimulatedPlatform {
   private(set) var isIdle = true
   private var planner: HostPlanner
   private var end: TunnelEnd
-  private var loaded: [NodeSlice] = []
+  private var loaded: [HostSlice] = []
   private var prober: SimulatedProber
   /// The clusters whose tunnel answers.
   private var answering: Set<String> = []

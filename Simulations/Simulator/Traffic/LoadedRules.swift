@@ -1,6 +1,7 @@
 internal import Base
 internal import NodeObjects
 internal import Slices
+internal import Standalone
 
 /// The packet rules of a slice in the kernel of a node or a host.
 struct LoadedRules: CustomStringConvertible {
@@ -87,7 +88,7 @@ struct LoadedRules: CustomStringConvertible {
     }
   }
 
-  init(_ slice: NodeSlice) {
+  init(_ slice: HostSlice) {
     nodeAddress = slice.nodeAddress
     sources = slice.sources
     for endpoint in slice.endpoints { targets[endpoint.address] = endpoint.target }

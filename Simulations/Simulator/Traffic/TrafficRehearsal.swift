@@ -2,6 +2,7 @@ internal import Base
 internal import Controller
 internal import Kubernetes
 internal import Peer
+internal import Planning
 internal import Replication
 internal import Slices
 

@@ -1,5 +1,6 @@
 package import Admin
 internal import Diagnosis
+internal import Host
 internal import InstallerIO
 internal import KubernetesIO
 
@@ -39,7 +40,7 @@ package struct Checkup: Sendable {
     let silent = findings.filter {
       $0.code == FindingCode.peerUnreachable.rawValue && known.contains($0.cluster)
     }.prefix(Self.clusterLimit)
-    let explained = try await inOrder(Array(silent)) { [session] finding in
+    let explained = await Array(silent).concurrentMap { [session] finding in
       let faults = try? await firstAnswer(of: [finding.cluster], limit: Self.lookLimit) {
         try await ClusterRepair(session, .init(cluster: $0)).faults()
       }

@@ -4,6 +4,7 @@ internal import Base
 internal import Diagnosis
 internal import Dispatch
 internal import Glibc
+internal import Host
 internal import Installer
 internal import InstallerIO
 internal import Kubernetes
@@ -88,7 +89,7 @@ struct TestBed: Sendable {
     session.note(
       "starting test Pods in the namespace \(sites[0].member.namespace), in slice \(slice.name)")
     let work = Task {
-      _ = try await inOrder(sites) { site in
+      _ = try await sites.concurrentMap { site in
         for object in site.objects { try await site.pods.client.applyPods([object]) }
         for pod in [site.member, site.outsider] {
           try await site.pods.wait(for: pod, until: \.isReady)

@@ -2,6 +2,7 @@ internal import API
 package import Admin
 internal import Base
 internal import Diagnosis
+internal import Host
 internal import InstallerIO
 internal import Kubernetes
 
@@ -38,7 +39,7 @@ package struct TrafficTest: Sendable {
     let bed = try await TestBed(session, contexts: contexts, slice: slice, namespace: namespace)
     return try show(
       try await bed.run {
-        try await inOrder(bed.pairs) { from, to -> [ProbeResult] in
+        try await bed.pairs.concurrentMap { from, to -> [ProbeResult] in
           var out = try await from.pods.probe(in: from.member, ["echo", to.target])
           // A path that is broken would pass every test for refusal.
           if out.allSatisfy({ $0.outcome == .passed }) {
@@ -66,7 +67,7 @@ package struct TrafficTest: Sendable {
     if overlay == "service" {
       tests.append(("a port that is not exported", from.member, ProbePods.port + 1))
     }
-    return try await inOrder(tests) { title, pod, port in
+    return try await tests.concurrentMap { title, pod, port in
       try await from.pods.probe(in: pod, ["closed", "\(address):\(port)"]).map {
         ProbeResult($0.check, $0.outcome, "\(title): \($0.detail)")
       }

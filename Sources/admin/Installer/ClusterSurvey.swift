@@ -220,11 +220,6 @@ public struct ClusterSurvey: Hashable, Sendable {
 }
 
 extension KubernetesObject {
-  /// Whether a Node or a Pod is ready.
-  public var isReady: Bool {
-    (status["conditions"]?.array ?? []).contains { $0["type"] == "Ready" && $0["status"] == "True" }
-  }
-
   /// Of a Node.
   func addresses(_ type: String) -> [IPAddress] {
     (status["addresses"]?.array ?? []).filter { $0["type"] == .string(type) }

@@ -1,5 +1,6 @@
 internal import Admin
 internal import Base
+internal import Host
 internal import Installer
 internal import Kubernetes
 internal import Operator
@@ -281,7 +282,7 @@ struct ClusterCleanup: Sendable {
     var others: [String] = []
     for start in stride(from: 0, to: types.count, by: Self.batch) {
       let some = Array(types[start...].prefix(Self.batch))
-      let lists = try await inOrder(some) { [client] type in
+      let lists = await some.concurrentMap { [client] type in
         try? await client.list(type, namespace: ClusterSurvey.namespace)
       }
       for (type, list) in zip(some, lists) {

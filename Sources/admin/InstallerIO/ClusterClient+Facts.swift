@@ -1,5 +1,6 @@
 internal import Admin
 internal import Base
+internal import Host
 internal import Installer
 internal import Kubernetes
 internal import KubernetesIO
@@ -54,7 +55,7 @@ extension ClusterClient {
 
   private func addInstallation(to facts: inout ClusterFacts) async throws {
     let home = ClusterSurvey.namespace
-    let live = try await inOrder(try Release.embedded().ids) { id in
+    let live = try await Release.embedded().ids.concurrentMap { id in
       try await get(id.type, id.key).map { [InstallObject(id.type, $0)] } ?? []
     }
     facts.setObjects(live.flatMap { $0 })

@@ -1,4 +1,5 @@
 internal import Base
+internal import Host
 internal import Installer
 internal import Kubernetes
 internal import Operator
@@ -43,7 +44,7 @@ extension ClusterClient {
       let trials = AdmissionTrial.all(of: release, in: namespace, survey, loads: loads)
       facts.admission = AdmissionFacts()
       facts.admission.namespace = namespace
-      for (trial, result) in zip(trials, try await inOrder(trials) { try await run($0) }) {
+      for (trial, result) in zip(trials, try await trials.concurrentMap { try await run($0) }) {
         facts.admission.record(trial, result)
       }
       // The standby has no privileges, so its refusal may be a rule about the namespace.

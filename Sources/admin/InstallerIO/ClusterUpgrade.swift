@@ -58,7 +58,7 @@ public struct ClusterUpgrade: Sendable {
   /// - Parameter showsPlan: prints the plans, and changes nothing.
   /// - Throws: `AdminError`, which says what the failed cluster runs now.
   public func run(showsPlan: Bool) async throws {
-    let all = try await inOrder(contexts) {
+    let all = try await contexts.concurrentMap {
       try await examine(ClusterClient($0, try session.clusterAccess($0)))
     }
     var clusters: [Cluster] = []

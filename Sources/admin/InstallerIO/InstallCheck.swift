@@ -2,6 +2,7 @@ internal import API
 internal import Admin
 internal import Base
 internal import Foundation
+internal import Host
 package import Installer
 package import Kubernetes
 internal import KubernetesIO
@@ -74,7 +75,7 @@ struct InstallCheck: Sendable {
       return progress.step("the slice \(slice) already includes these clusters")
     }
     progress.step("slice \(slice): \(report.progressLine ?? "accepted")")
-    _ = try await inOrder(all) { try await $0.client.forwardReverseZones() }
+    _ = try await all.concurrentMap { try await $0.client.forwardReverseZones() }
   }
 
   private var nodes: [String: Int] {
@@ -93,7 +94,7 @@ struct InstallCheck: Sendable {
   // MARK: - The requests
 
   private func start() async throws {
-    _ = try await inOrder(all) { site in
+    _ = try await all.concurrentMap { site in
       let client = site.client
       let space = CheckObjects.space(slice: slice)
       // That of a run that was cut off.
@@ -132,7 +133,7 @@ struct InstallCheck: Sendable {
   }
 
   private func ask() async throws {
-    _ = try await inOrder(all) { site in
+    _ = try await all.concurrentMap { site in
       let client = site.client
       let isReady = try await client.wait(Self.requestLimit) { () async throws -> Bool? in
         guard let pod = try await client.get(.pods, CheckObjects.pod) else { return nil }
@@ -147,7 +148,7 @@ struct InstallCheck: Sendable {
           fix: "Starling itself is installed. Run the same command again to try once more.")
       }
     }
-    _ = try await inOrder(all) { site in try await ask(from: site) }
+    _ = try await all.concurrentMap { site in try await ask(from: site) }
   }
 
   private func ask(from site: Site) async throws {
@@ -209,7 +210,7 @@ struct InstallCheck: Sendable {
 
   /// A failure leaves a namespace behind, which the next run takes over.
   private func clean() async {
-    _ = try? await inOrder(all) { site in
+    _ = try? await all.concurrentMap { site in
       try await site.client.delete(.namespaces, ObjectKey(name: CheckObjects.namespace))
     }
   }

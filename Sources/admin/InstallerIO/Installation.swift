@@ -1,6 +1,7 @@
 internal import API
 public import Admin
 internal import Base
+internal import Host
 internal import Identity
 internal import Installer
 internal import Kubernetes
@@ -63,7 +64,7 @@ public struct Installation: Sendable {
     // Clusters that serve restart one after the other, so that they can stand in for each other.
     let (serving, others) = (sites.filter(\.restartsPods), sites.filter { !$0.restartsPods })
     for site in serving { try await prepare(site, genesis) }
-    _ = try await inOrder(others) { try await prepare($0, genesis) }
+    _ = try await others.concurrentMap { try await prepare($0, genesis) }
     return try await sites.watching(progress, stoppingAt: Self.neededTypes.union([.statefulSets])) {
       try await invite(sites, genesis, seeds: seeds)
       return try await join(sites, genesis, member)
@@ -79,7 +80,7 @@ public struct Installation: Sendable {
     let seconds = Task { await addSecondPeers(sites, genesis, at: check.member) }
     do {
       try await sites.watching(progress, stoppingAt: Self.neededTypes) {
-        _ = try await inOrder(sites) {
+        _ = try await sites.concurrentMap {
           try await SiteExposure($0, request, progress).waitForGateways()
         }
         if request.slice != nil { try await check.run() }
@@ -162,10 +163,10 @@ public struct Installation: Sendable {
   ///
   /// - Parameter seeds: the addresses of the ClusterSet's peers; `nil` if it has none yet.
   private func invite(_ sites: [Site], _ genesis: Genesis, seeds: [String]?) async throws {
-    let addresses = try await inOrder(sites) {
+    let addresses = try await sites.concurrentMap {
       try await SiteExposure($0, request, progress).expose()
     }
-    _ = try await inOrder(Array(sites.enumerated())) { index, site in
+    _ = try await Array(sites.enumerated()).concurrentMap { index, site in
       guard !site.isJoined else { return }
       // The first peer of a ClusterSet has none to wait for.
       let others = sites.indices.filter { $0 != index }.flatMap { addresses[$0] }
@@ -203,7 +204,7 @@ public struct Installation: Sendable {
   private func join(_ sites: [Site], _ genesis: Genesis, _ member: PeerAddress?) async throws
     -> [Site]
   {
-    let started = try await inOrder(sites) { site in
+    let started = try await sites.concurrentMap { site in
       let peer = try await site.client.peer([.waiting, .joined, .removed], within: Self.startLimit)
       let status = peer.status
       progress.step("\(site.client.context): the peer runs, fingerprint \(status.key.fingerprint)")
@@ -231,7 +232,7 @@ public struct Installation: Sendable {
     }
     let signed = try await session.signAdmissions(of: peers, knownTo: member)
     let file = session.file(of: signed)
-    _ = try await inOrder(waiting) { site in
+    _ = try await waiting.concurrentMap { site in
       guard let pod = site.presence.peer?.key else { return }
       try await site.client.push(admission: file, to: pod)
     }
@@ -240,7 +241,7 @@ public struct Installation: Sendable {
       guard let member else { continue }
       try await endTokens(of: site.cluster, at: member)
     }
-    let joined = try await inOrder(started) { site in
+    let joined = try await started.concurrentMap { site in
       var site = site
       site.presence.peer = try await site.client.peer(
         in: site.isJoined ? nil : site.presence.peer?.key, [.joined],
@@ -252,7 +253,7 @@ public struct Installation: Sendable {
   }
 
   private func addSecondPeers(_ sites: [Site], _ genesis: Genesis, at address: PeerAddress) async {
-    _ = try? await inOrder(sites) { site in
+    _ = await sites.concurrentMap { site in
       await SecondPeer(site.client, site.survey.facts, progress).add(
         retry: "Fix the cause, then run the same command again."
       ) { _ in
@@ -363,19 +364,5 @@ public struct Installation: Sendable {
         SERVICE.NAME.svc.clusterset.local
 
       """)
-  }
-}
-
-/// Runs `body` for all at once; results come in the order of the input.
-package func inOrder<Input: Sendable, Output: Sendable>(
-  _ inputs: [Input], _ body: @escaping @Sendable (Input) async throws -> Output
-) async throws -> [Output] {
-  try await withThrowingTaskGroup(of: (Int, Output).self) { group in
-    for (index, input) in inputs.enumerated() {
-      group.addTask { (index, try await body(input)) }
-    }
-    var out: [Output?] = Array(repeating: nil, count: inputs.count)
-    for try await (index, output) in group { out[index] = output }
-    return out.compactMap { $0 }
   }
 }

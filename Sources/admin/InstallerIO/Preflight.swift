@@ -88,7 +88,7 @@ struct Preflight: Sendable {
     for context in request.contexts {
       clients.append(ClusterClient(context, try session.clusterAccess(context)))
     }
-    let sites = try await inOrder(clients) { client in
+    let sites = try await clients.concurrentMap { client in
       var facts = try await client.facts()
       let presence = try await session.presence(in: client, facts)
       presence.complete(&facts)

@@ -1,5 +1,6 @@
 internal import Admin
 internal import Base
+internal import Host
 internal import Identity
 internal import Installer
 internal import Kubernetes
@@ -32,7 +33,7 @@ struct ReleaseFolder: Sendable {
     let nodes = try await client.list(.nodes, labels: "kubernetes.io/os=linux")
       .filter { $0.isReady && $0.isLinuxMachine }
     for start in stride(from: 0, to: nodes.count, by: Self.batch) {
-      _ = try await inOrder(Array(nodes[start...].prefix(Self.batch))) { node in
+      _ = try await Array(nodes[start...].prefix(Self.batch)).concurrentMap { node in
         guard let pod = ImageLoaderPod.pod(on: node) else {
           throw failure(client, node.name, "it has no image that could run the import")
         }

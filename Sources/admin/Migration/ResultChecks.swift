@@ -1,4 +1,5 @@
 internal import Base
+internal import Planning
 internal import Slices
 
 /// Checks the results against one another and against the rest of the input.

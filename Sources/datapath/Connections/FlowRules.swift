@@ -5,7 +5,9 @@ public import Slices
 /// The packet rules that copy the first packets of connections to `PacketLog`. They decide nothing, and have a table of
 /// their own, so slices work on a kernel that lacks `nft_log`. Later packets leave each chain at its first rule.
 public enum FlowRules {
-  private static let table = "inet \(NodeRules.flowTable)"
+  /// The table's name, in the family `inet`.
+  public static let tableName = "starling-flows"
+  private static let table = "inet \(tableName)"
   private static let log = "log group \(PacketLog.group)"
 
   /// The `SO_PRIORITY` of the peer's own probes, which are not counted.
@@ -55,7 +57,7 @@ public enum FlowRules {
   }
 
   /// The table without chains: loading it deletes the table.
-  public static let emptyTable = NFTable(NodeRules.flowTable)
+  public static let emptyTable = NFTable(tableName)
 
   /// Returns the table for a node's own network. It copies calls before and after all filters, and before they are translated.
   ///

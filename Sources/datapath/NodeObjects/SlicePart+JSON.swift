@@ -24,7 +24,7 @@ extension SlicePart {
   }
 
   public init(_ json: JSON) throws(FieldProblem) {
-    let name = try json.parsed("name") { Self.isLabel($0) ? $0 : nil }
+    let name = try json.parsed("name") { NameRules.isLabel($0) ? $0 : nil }
     guard let network = json["network"]?.integer, (1..<1 << 24).contains(network) else {
       throw FieldProblem("\(name): network: 1 to 16777215")
     }
@@ -75,14 +75,6 @@ extension SlicePart {
     ipv6Cidr = try json.parsed("ipv6Cidr") { [family] in
       IPPrefix($0).flatMap { $0.canEmbed && family == .v4 ? $0 : nil }
     }
-  }
-
-  /// RFC 1123: slices' names become names in packet rules.
-  private static func isLabel(_ text: String) -> Bool {
-    (1...63).contains(text.utf8.count) && text.utf8.first != 0x2d
-      && text.utf8.allSatisfy {
-        (0x30...0x39).contains($0) || (0x61...0x7a).contains($0) || $0 == 0x2d
-      }
   }
 }
 

@@ -94,7 +94,7 @@ public enum GuardTable {
     ]
   }
 
-  /// What `NodeRules` decides about.
+  /// What `HostSliceRules` decides about.
   private static func passing(_ range: IPPrefix, _ device: String) -> [String] {
     [
       "iifname \"\(device)\" accept", "oifname \"\(device)\" accept",

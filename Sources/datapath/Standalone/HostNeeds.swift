@@ -1,5 +1,5 @@
 public import Base
-public import Slices
+internal import Slices
 
 /// The needs of a standalone host's slices in its network, beside their devices and packet rules.
 public struct HostNeeds: Hashable, Sendable {
@@ -19,7 +19,7 @@ public struct HostNeeds: Hashable, Sendable {
   ///   - unserved: the names of slices that the host has to leave alone.
   ///   - isConfirmed: `false`: the host may have slices that are missing here.
   public init(
-    _ slices: [NodeSlice] = [], own: Set<IPAddress> = [], unserved: Set<String> = [],
+    _ slices: [HostSlice] = [], own: Set<IPAddress> = [], unserved: Set<String> = [],
     isConfirmed: Bool = true
   ) {
     if isConfirmed {

@@ -24,7 +24,7 @@ public struct HostPlanner: Sendable {
   /// The result of carrying out a `Plan`.
   public struct Outcome: Sendable {
     /// The packet rules in the kernel, keyed by slice.
-    public var loaded: [String: NodeSlice]
+    public var loaded: [String: HostSlice]
     /// The reasons why the packet rules of slices are not loaded, keyed by slice.
     public var ruleFailures: [String: String] = [:]
     /// True if the host could load no packet rules at all.
@@ -35,7 +35,7 @@ public struct HostPlanner: Sendable {
     /// See `HostProbes.report`.
     public var probes: [ServiceName: [IPAddress: EndpointProbes]] = [:]
 
-    public init(loaded: [String: NodeSlice]) { self.loaded = loaded }
+    public init(loaded: [String: HostSlice]) { self.loaded = loaded }
   }
 
   /// The result of giving the host's gateways their plans.
@@ -58,7 +58,7 @@ public struct HostPlanner: Sendable {
   /// The desired state of the host.
   public struct Plan: Sendable {
     public var gateway: GatewayState
-    public var rules: [NodeSlice]
+    public var rules: [HostSlice]
     public var needs: HostNeeds
     /// The reasons why the host has to leave slices alone, keyed by slice.
     public var refusals: [String: String]
@@ -94,7 +94,7 @@ public struct HostPlanner: Sendable {
     /// Returns the slice addresses of the endpoints that these packet rules do not lead to.
     ///
     /// - Parameter loaded: the rules in the kernel, keyed by slice.
-    public func unserved(by loaded: [String: NodeSlice]) -> [ServiceName: Set<IPAddress>] {
+    public func unserved(by loaded: [String: HostSlice]) -> [ServiceName: Set<IPAddress>] {
       guard !refusals.isEmpty || rules.contains(where: { loaded[$0.slice] != $0 }) else {
         return [:]
       }
@@ -156,7 +156,7 @@ public struct HostPlanner: Sendable {
     local.gateways = gateways
     if !gateways.isEmpty { local.replicas = Set(gateways.map(\.replica)) }
     local.tunnels = TunnelStates(answering: tunnels)
-    local.nodes = [NodeRouteReconciler.nodeName: [:]]
+    local.nodes = [HostSlices.nodeName: [:]]
     return local
   }
 
@@ -167,7 +167,7 @@ public struct HostPlanner: Sendable {
       services: services, network: network, endpoints: plan.endpoints,
       withdrawn: plan.withdrawnEndpoints, gateway: plan.observation.gateway,
       nodeAddresses: plan.allocators.compactMapValues {
-        $0.allocations[.node(NodeRouteReconciler.nodeName)]
+        $0.allocations[.node(HostSlices.nodeName)]
       })
     let isSettled = plan.doubt.isEmpty
     let withdrawn = exchange(&withdrawnImports, with: plan.withdrawnImports)
@@ -218,7 +218,7 @@ public struct HostPlanner: Sendable {
     var gateway = plan.observation.gateway
     let refusals = gateway.leaveReachable(network.routers)
     let endpoints = endpoints(of: plan)
-    let known = NodeRouteReconciler.desired(
+    let known = HostSlices.desired(
       plan.view, cluster: cluster, local: services, endpoints: endpoints,
       allocators: plan.allocators, withdrawn: plan.withdrawnImports)
     var rules =

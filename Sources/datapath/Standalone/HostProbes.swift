@@ -20,7 +20,7 @@ public struct HostProbes: Equatable, Sendable {
 
   public init() {}
 
-  init(_ rules: [NodeSlice], _ services: LocalServices, _ view: ClustersetView) {
+  init(_ rules: [HostSlice], _ services: LocalServices, _ view: ClustersetView) {
     for service in services.services where service.check != nil {
       checks[service.service] = service.check
     }

@@ -93,9 +93,4 @@ struct GatewayThread: Sendable {
   func join() {
     pthread_join(handle, nil)
   }
-
-  /// For a thread that is not joined.
-  func detach() {
-    pthread_detach(handle)
-  }
 }

@@ -2,7 +2,7 @@ import Base
 import Wire
 
 /// Keyed and checked like the real thing, and not secure: sessions are tested here, the
-/// cipher in DaemonTests.
+/// cipher in IdentityTests.
 enum ToyCrypto {
   static func key(_ name: UInt64) -> PublicKey { PublicKey(words: (name, name, name, name)) }
   /// As SHA-256 would, but readable: the prefix is chosen by the test.

@@ -140,12 +140,3 @@ package enum KubernetesPeer {
         + cure(pods[0], address))
   }
 }
-
-extension KubernetesObject {
-  /// Of a Pod.
-  fileprivate var isReady: Bool {
-    (status["conditions"]?.array ?? []).contains {
-      $0["type"] == "Ready" && $0["status"] == "True"
-    }
-  }
-}

@@ -1,6 +1,7 @@
 internal import API
 public import Base
 internal import Identity
+internal import Planning
 public import Replication
 internal import Slices
 internal import Synchronization

@@ -2,6 +2,7 @@ internal import API
 package import Base
 internal import Identity
 package import Kubernetes
+internal import Planning
 package import Replication
 internal import Slices
 

@@ -1,5 +1,6 @@
 internal import Base
 internal import POSIX
+internal import Planning
 internal import Replication
 public import Slices
 

@@ -1,4 +1,5 @@
 internal import API
+internal import Planning
 internal import Slices
 
 extension PeerClient {

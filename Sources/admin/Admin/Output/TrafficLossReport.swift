@@ -1,3 +1,4 @@
+internal import Planning
 internal import Slices
 
 /// The services in use whose traffic a plan can end, in one slice, as `-o json` shows them. Field names are stable.

@@ -1,4 +1,5 @@
 public import Base
+public import Planning
 internal import Replication
 public import Slices
 

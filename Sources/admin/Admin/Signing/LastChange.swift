@@ -1,5 +1,6 @@
 internal import API
 internal import Base
+internal import Planning
 internal import Replication
 internal import Slices
 internal import Wire

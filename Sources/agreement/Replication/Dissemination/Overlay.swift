@@ -13,7 +13,7 @@ public import Base
 /// changeset on, for any author: local rings carry a changeset through a region within milliseconds,
 /// and of a region's many world links some one is the direct one to any other region. A changeset
 /// follows the rings in one direction, so each member is sent as many copies as it has predecessors:
-/// two on local rings and, from seven members of eight, one around the world. `docs/internals/gossip.md` has the
+/// two on local rings and, from seven members of eight, one around the world. `docs/reference/performance.md` has the
 /// figures.
 public struct Overlay: Hashable, Sendable {
   /// Changesets are pushed to them. Ascending.

@@ -105,7 +105,7 @@ struct GatewayTranslation {
         "\(remote) ct status dnat meta l4proto \(slice.family == .v4 ? "icmp" : "icmpv6") accept",
       ]
       + EndpointRules.accepting("\(remote) ct status dnat", slice: slice.key, family: slice.family)
-      + NodeRules.refusal(remote) + [
+      + EndpointRules.refusal(remote) + [
         "\(Self.local) oifname \(tunnel) ct direction reply \(isKnown) accept",
         "\(Self.local) oifname \(tunnel) \(ip) saddr @src-\(slice.key) ct status dnat accept",
       ]

@@ -90,7 +90,7 @@ public enum NodePacketRules {
     let rules = [GatewayDevice.namePrefix, KernelReader.devicePrefix].flatMap { prefix in
       let device = "iifname \"\(prefix)*\""
       return (document.translates ? open : stateless).map { "\(device) \($0)" }
-        + NodeRules.refusal(device)
+        + EndpointRules.refusal(device)
     }
     let ports = document.translates ? [GatewayTranslation.unknownPorts] : []
     return chain("input", "\(hook); policy accept", rules + ports)
@@ -195,7 +195,7 @@ public enum NodePacketRules {
     [
       "\(family(slice)) saddr != \(slice.cidr) drop", "ct state established,related accept",
       "ct status dnat meta l4proto \(icmp(slice)) accept",
-    ] + exported(slice, "ct status dnat") + NodeRules.refusal(slice.family.nftMatch)
+    ] + exported(slice, "ct status dnat") + EndpointRules.refusal(slice.family.nftMatch)
   }
 
   /// Overlay `service`, for what the node's own network brings: sources of member namespaces.
@@ -242,7 +242,7 @@ public enum NodePacketRules {
     ] + exported(slice, "\(remote) ct status dnat") + exported(slice, "\(from) ct status dnat")
       + exported(
         slice, "\(members) ct status dnat ct original \(ip) daddr \(slice.cidr)")
-      + NodeRules.refusal(remote)
+      + EndpointRules.refusal(remote)
   }
 
   /// Between tunnel and nodes, and between nodes, nothing else.

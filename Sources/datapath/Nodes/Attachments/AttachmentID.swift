@@ -1,3 +1,4 @@
+internal import Base
 internal import Slices
 
 /// One interface of one container, which the runtime calls an attachment.

@@ -1,5 +1,4 @@
 internal import Base
-internal import Slices
 
 /// One map of a kubeconfig. As in kubectl, an empty field is an absent one, and a field of another type is an error.
 struct KubeconfigFields {

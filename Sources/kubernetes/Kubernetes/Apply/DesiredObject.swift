@@ -1,5 +1,4 @@
 public import Base
-internal import Slices
 
 /// An object as it should be, with everything that is wanted in it and nothing else.
 public struct DesiredObject: Hashable, Sendable {

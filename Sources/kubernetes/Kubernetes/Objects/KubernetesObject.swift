@@ -47,6 +47,11 @@ public struct KubernetesObject: Hashable, Sendable {
   public var spec: JSON { json["spec"] ?? .empty }
   public var status: JSON { json["status"] ?? .empty }
 
+  /// Whether a Node or a Pod is ready.
+  public var isReady: Bool {
+    (status["conditions"]?.array ?? []).contains { $0["type"] == "Ready" && $0["status"] == "True" }
+  }
+
   /// Milliseconds since 1970; 0 where the server did not say.
   public var createdMilliseconds: UInt64 {
     metadata["creationTimestamp"]?.string.flatMap { CivilDate.milliseconds(rfc3339: $0) } ?? 0

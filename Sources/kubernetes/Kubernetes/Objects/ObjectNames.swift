@@ -1,4 +1,4 @@
-internal import Slices
+internal import Base
 
 /// Names of our own that objects in a cluster carry.
 public enum ObjectNames {
@@ -11,7 +11,7 @@ public enum ObjectNames {
   public static let managedBy = "app.kubernetes.io/managed-by"
   public static let manager = "starling"
   /// The label on everything that is made for a slice; on a Namespace: the local consent to take part in it.
-  public static let slice = NamespaceLabels.name
+  public static let slice = SliceLabel.key
   /// Digest of what was applied last: tells a field that is no longer wanted from a foreign one.
   public static let applied = "starling.dev/applied"
   /// The annotation of a ServiceExport that says which clusters' endpoints are preferred. The next annotation gives the

@@ -32,9 +32,7 @@ extension K8s {
     }
 
     /// True if the condition `Ready` is, which puts the Pod into its Services.
-    public var isReady: Bool {
-      StatusCondition.all(in: object.status).contains { $0.type == "Ready" && $0.isTrue }
-    }
+    public var isReady: Bool { object.isReady }
 
     /// True if the scheduler has found no node, and names a volume among its reasons. The reasons are texts of its plugins
     /// `VolumeBinding` and `VolumeZone`, which differ between releases.

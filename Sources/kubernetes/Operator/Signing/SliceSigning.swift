@@ -1,5 +1,6 @@
 public import Base
 public import Kubernetes
+internal import Planning
 internal import Replication
 public import Slices
 

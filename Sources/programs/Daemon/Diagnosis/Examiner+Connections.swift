@@ -4,6 +4,7 @@ internal import Diagnosis
 internal import DiagnosisIO
 internal import POSIX
 internal import Slices
+internal import Standalone
 internal import Tunnel
 
 /// The tests of exported ports, which only a standalone host can run.

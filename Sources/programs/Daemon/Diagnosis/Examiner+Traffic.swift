@@ -1,6 +1,7 @@
 internal import Base
 internal import Diagnosis
 internal import DiagnosisIO
+internal import Host
 internal import Kubernetes
 internal import Operator
 internal import POSIX

@@ -3,6 +3,7 @@ internal import Base
 internal import Diagnosis
 internal import DiagnosisIO
 internal import Foundation
+internal import Host
 internal import Membership
 internal import POSIX
 internal import Peer

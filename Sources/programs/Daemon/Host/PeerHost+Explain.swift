@@ -7,6 +7,7 @@ internal import Peer
 internal import PeerIO
 internal import Replication
 internal import Slices
+internal import Standalone
 internal import Tunnel
 internal import TunnelIO
 

@@ -5,6 +5,7 @@ internal import Naming
 internal import POSIX
 internal import Peer
 internal import PeerIO
+internal import Planning
 internal import Replication
 internal import Slices
 internal import Tunnel

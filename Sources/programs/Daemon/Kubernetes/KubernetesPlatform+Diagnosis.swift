@@ -1,6 +1,7 @@
 internal import Base
 internal import Diagnosis
 internal import DiagnosisIO
+internal import Host
 internal import Kubernetes
 internal import KubernetesIO
 internal import Operator
@@ -8,10 +9,11 @@ internal import POSIX
 internal import PeerIO
 internal import Replication
 internal import Slices
+internal import Standalone
 
 extension KubernetesPlatform {
   var nameServers: [IPEndpoint] { configuration.kubernetes.dnsListen }
-  var hostSlices: [NodeSlice]? { nil }
+  var hostSlices: [HostSlice]? { nil }
   var serviceBytes: [ServiceBytes] { executor.gatewayHealth.reports.flatMap(\.services) }
   var home: (transport: APITransport, namespace: String)? { (transport, namespace) }
   private var transport: APITransport { connection.transport }

@@ -6,6 +6,7 @@ internal import Kubernetes
 internal import KubernetesIO
 internal import Operator
 internal import Slices
+internal import Standalone
 internal import TunnelIO
 
 /// The place where a cluster's services live. It feeds a `PassRunner`, and answers the API's questions about the cluster.
@@ -30,7 +31,7 @@ protocol Platform: Sendable {
   /// The addresses at which the name server listens.
   var nameServers: [IPEndpoint] { get }
   /// The slices as the peer's own host forwards them; `nil` if the host is not in the data path.
-  var hostSlices: [NodeSlice]? { get }
+  var hostSlices: [HostSlice]? { get }
   /// The traffic of this cluster's exports, one element for each gateway and service.
   var serviceBytes: [ServiceBytes] { get }
   /// The connections from this cluster to others.

@@ -5,6 +5,7 @@ internal import Diagnosis
 internal import Host
 internal import POSIX
 internal import Slices
+internal import Standalone
 
 /// Counts the connections from a standalone host to other clusters, and ends those that access rules no longer allow.
 actor HostConnections {
@@ -26,7 +27,7 @@ actor HostConnections {
   }
 
   /// Takes the slices whose packet rules are in force, and returns why connections could not be ended.
-  func follow(_ slices: [NodeSlice]) async -> String? {
+  func follow(_ slices: [HostSlice]) async -> String? {
     borders = slices.flatMap(\.borders)
     await load()
     watch?.follow(borders)
@@ -41,7 +42,7 @@ actor HostConnections {
   /// Puts the table back if another program has changed it, or if `nft` has failed.
   func check() async {
     if problem != nil, retryAt <= SystemClock.instant { loaded = nil }
-    if !borders.isEmpty, loaded?.fingerprint != HostKernel.fingerprint(of: NodeRules.flowTable) {
+    if !borders.isEmpty, loaded?.fingerprint != HostKernel.fingerprint(of: FlowRules.tableName) {
       loaded = nil
     }
     await load()
@@ -82,13 +83,13 @@ actor HostConnections {
     isLoading = true
     defer { isLoading = false }
     do {
-      if !borders.isEmpty || HostKernel.fingerprint(of: NodeRules.flowTable) != nil {
+      if !borders.isEmpty || HostKernel.fingerprint(of: FlowRules.tableName) != nil {
         try await CommandRunner.run("nft", ["-f", "-"], input: script)
       }
       problem = nil
     } catch {
       (problem, retryAt) = ("\(error)", SystemClock.instant + .seconds(20))
     }
-    loaded = (script, HostKernel.fingerprint(of: NodeRules.flowTable))
+    loaded = (script, HostKernel.fingerprint(of: FlowRules.tableName))
   }
 }

@@ -11,7 +11,7 @@ final class HostExecutor: PassExecutor {
     var services = LocalServices()
     /// The host's network as the last pass saw it.
     var network = HostPlanner.Network()
-    var rules: [NodeSlice] = []
+    var rules: [HostSlice] = []
     var refusals: [ServiceExportReconciler.Refusal] = []
   }
 
@@ -48,7 +48,7 @@ final class HostExecutor: PassExecutor {
   }
 
   /// The packet rules of the last plan.
-  var rules: [NodeSlice] { state.withLock { $0.rules } }
+  var rules: [HostSlice] { state.withLock { $0.rules } }
   /// The services that are not exported, ascending.
   var refusals: [ServiceExportReconciler.Refusal] { state.withLock { $0.refusals } }
 
@@ -101,7 +101,7 @@ final class HostExecutor: PassExecutor {
   func setLeaderCandidate(_ isCandidate: Bool) {}
 
   /// Keeps the results of a pass for the API, and logs the new refusals.
-  private func keep(_ rules: [NodeSlice], _ refusals: [ServiceExportReconciler.Refusal]) {
+  private func keep(_ rules: [HostSlice], _ refusals: [ServiceExportReconciler.Refusal]) {
     let known = state.withLock { state in
       state.rules = rules
       return Set(exchange(&state.refusals, with: refusals))

@@ -144,7 +144,7 @@ actor HostKeeper {
     logger.notice("deleted the packet rules of slices that are gone")
   }
 
-  static let removal = NodeRules.removal + GuardTable.removal + FlowRules.removal
+  static let removal = HostSliceRules.removal + GuardTable.removal + FlowRules.removal
 
   /// Without the record, as after the loss of the data directory, the filter still names the links that forward.
   private func recoverSwitches(_ names: [UInt32: String]) async throws {

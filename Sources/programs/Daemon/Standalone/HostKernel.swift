@@ -1,4 +1,5 @@
 internal import Base
+internal import Connections
 internal import Glibc
 internal import Netlink
 internal import NetlinkIO
@@ -30,8 +31,8 @@ enum HostKernel {
     let replies = try NetlinkSocket(.netfilter).request(NFBaseChain.listing, "cannot read nftables")
     let present = Set(NFBaseChain.all(in: replies).map { $0.path.prefix(2).joined(separator: " ") })
     return [
-      NodeRules.table, "inet \(AccessScript.table)", GuardTable.table,
-      "inet \(NodeRules.flowTable)",
+      HostSliceRules.table, "inet \(AccessScript.table)", GuardTable.table,
+      "inet \(FlowRules.tableName)",
     ].filter(
       present.contains)
   }

@@ -36,7 +36,7 @@ final class PacketRules: Sendable {
   }
 
   /// The loaded rules, keyed by slice.
-  var inForce: [String: NodeSlice] { state.withLock { $0.loader.inForce } }
+  var inForce: [String: HostSlice] { state.withLock { $0.loader.inForce } }
 
   /// By slice, why its rules are not in force.
   var failures: [String: String] {
@@ -44,7 +44,7 @@ final class PacketRules: Sendable {
   }
 
   /// - Returns: `false` if it failed for a reason of this machine.
-  func load(_ slices: [NodeSlice]) async -> Bool {
+  func load(_ slices: [HostSlice]) async -> Bool {
     // A load may replace one table only, and the other has to be intact then.
     if slices.contains(where: { inForce[$0.slice] != $0 }) { _ = self.areLost() }
     let (before, fingerprints, areLost) = state.withLock {
@@ -74,7 +74,7 @@ final class PacketRules: Sendable {
     return failure == nil
   }
 
-  private func forgetOutdatedFlows(from old: [String: NodeSlice], to new: [String: NodeSlice]) {
+  private func forgetOutdatedFlows(from old: [String: HostSlice], to new: [String: HostSlice]) {
     for change in MemberRules.changes(
       from: old.values.flatMap(\.memberRules), to: new.values.flatMap(\.memberRules))
     {
@@ -101,13 +101,13 @@ final class PacketRules: Sendable {
 
   func remove() async {
     guard state.withLock({ !$0.loader.inForce.isEmpty }) else { return }
-    _ = await Self.nft(["-f", "-"], NodeRules.removal)
+    _ = await Self.nft(["-f", "-"], HostSliceRules.removal)
   }
 
   /// Runs the loader's steps.
   ///
   /// - Returns: the reason why no rules could be loaded.
-  private static func run(_ loader: inout RuleLoader, _ slices: [NodeSlice]) async -> String? {
+  private static func run(_ loader: inout RuleLoader, _ slices: [HostSlice]) async -> String? {
     var step = loader.begin(slices)
     while true {
       let failure: String?
@@ -130,7 +130,7 @@ final class PacketRules: Sendable {
     }
   }
 
-  private func save(_ loaded: [NodeSlice]) {
+  private func save(_ loaded: [HostSlice]) {
     guard let path else { return }
     do {
       try Files.replace(path, with: InheritedRules.saved(loaded).bytes)
@@ -141,7 +141,7 @@ final class PacketRules: Sendable {
 
   private static func fingerprints(_ loader: RuleLoader) -> [Int?] {
     let isFiltered = loader.inForce.values.contains { $0.access != nil }
-    let tables = [NodeRules.table] + (isFiltered ? [AccessScript.table] : [])
+    let tables = [HostSliceRules.table] + (isFiltered ? [AccessScript.table] : [])
     return loader.inForce.isEmpty ? [] : tables.map(HostKernel.fingerprint)
   }
 }

@@ -143,7 +143,7 @@ final class StandalonePlatform: Platform {
     state.withLock { ($0.fileProblems + $0.fileWarnings).map(\.description) }
   }
   var nameServers: [IPEndpoint] { configuration.standalone.dnsListen }
-  var hostSlices: [NodeSlice]? { executor.rules }
+  var hostSlices: [HostSlice]? { executor.rules }
   var serviceBytes: [ServiceBytes] {
     gateways.statuses.flatMap { $0.exported(by: engine.identity.cluster) }
   }

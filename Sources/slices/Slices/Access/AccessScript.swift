@@ -129,7 +129,7 @@ public struct AccessScript: Hashable, Sendable {
       rules + (part.ends ? [Self.reset] : []) + [
         "ct state new meta l4proto { tcp, udp, sctp } update @\(chain) { \(ip) saddr . \(address) . meta l4proto . th dport counter }",
         "ct state new \(counter("\(prefix)/\(AccessCounts.noRule)"))",
-      ] + (part.isEnforced ? NodeRules.refusal(part.family.nftMatch) : [])
+      ] + (part.isEnforced ? EndpointRules.refusal(part.family.nftMatch) : [])
     return chain
   }
 

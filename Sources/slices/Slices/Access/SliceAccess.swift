@@ -22,7 +22,7 @@ public struct SliceAccess: Hashable, Sendable {
   public init(mode: Mode = .off) { self.mode = mode }
 
   /// The register of the section itself, which has no rules.
-  var settings: SliceAccess {
+  package var settings: SliceAccess {
     var out = self
     out.rules = []
     return out
@@ -87,6 +87,11 @@ public struct AccessRule: Hashable, Sendable {
   public var ports: [PolicyPort] = []
 }
 
+extension AccessRule {
+  /// A rule that allows every connection.
+  package static let allowingAll = AccessRule(name: "", service: "*")
+}
+
 /// The groups that each source address belongs to: see `AccessRule.Source.group`.
 public typealias Callers = [IPAddress: Set<String>]
 
@@ -95,7 +100,7 @@ extension LocalServices {
   public var callers: Callers { callers(among: addressesByNamespace()) }
 
   /// Returns the callers at some addresses, which are keyed by namespace.
-  func callers(among owners: [String: Set<IPAddress>]) -> Callers {
+  package func callers(among owners: [String: Set<IPAddress>]) -> Callers {
     var out = Callers()
     for (namespace, addresses) in owners {
       let names: Set<String> = [namespace]
@@ -113,7 +118,7 @@ extension LocalServices {
 }
 
 extension SliceAccess: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     mode = reader.choice("mode", of: Mode.self) ?? .enforce
     endsConnections = reader.bool("endConnections") ?? false
     var names: Set<String> = []
@@ -128,7 +133,7 @@ extension SliceAccess: SliceSection {
     rules.sort { $0.name < $1.name }
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     guard self != SliceAccess() else { return }
     writer.put("mode", .string(mode.rawValue))
     if endsConnections { writer.put("endConnections", .bool(true)) }
@@ -138,7 +143,7 @@ extension SliceAccess: SliceSection {
 
 extension AccessRule: SliceSection {
   /// Unknown fields are errors even in a register: a later release may narrow a rule with them.
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     name = reader.requiredLabel("name") ?? ""
     if var from = reader.map("from") {
       let cluster = from.parsed("cluster", allowed: "a cluster or *") {
@@ -179,7 +184,7 @@ extension AccessRule: SliceSection {
     reader.refuseUnknownFields()
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     var from = ["cluster": source.cluster ?? "*"]
     if let account = source.account {
       from["serviceAccount"] = account

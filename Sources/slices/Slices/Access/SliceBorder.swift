@@ -22,12 +22,3 @@ public struct SliceBorder: Hashable, Sendable {
     cidr.contains(address) && !blocks.hold(address)
   }
 }
-
-extension NodeSlice {
-  public var borders: [SliceBorder] {
-    families.map {
-      SliceBorder(
-        cidr: $0.cidr, blocks: $0.blocks, members: $0.sources + [$0.gatewayAddress], filter: access)
-    }
-  }
-}

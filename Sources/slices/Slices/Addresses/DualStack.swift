@@ -47,7 +47,7 @@ extension SliceNetwork {
     return ipv6Cidr?.embedding(original) == address ? original : address
   }
 
-  func overlap(with other: SliceNetwork?) -> IPPrefix? {
+  package func overlap(with other: SliceNetwork?) -> IPPrefix? {
     other?.ranges.first { ranges.contains(where: $0.overlaps) }
   }
 }

@@ -13,7 +13,7 @@ public struct ClusterNodes: Hashable, Sendable {
   }
 
   /// Reads what a cluster has published.
-  init(of cluster: String, in source: some RegisterSource) {
+  package init(of cluster: String, in source: some RegisterSource) {
     let value = source.value(SlicePath.clusterNodes(cluster).text)
     self.init(
       count: Int(clamping: value?["count"]?.integer ?? 0),

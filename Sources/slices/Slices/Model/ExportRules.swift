@@ -46,7 +46,7 @@ public struct ExportRules: Hashable, Sendable {
 }
 
 extension ExportRules: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     self.init()
     for (value, path) in reader.list("rules", limit: Self.ruleLimit) {
       var rule = FieldReader(value, at: path, errors: reader.errors)
@@ -67,7 +67,7 @@ extension ExportRules: SliceSection {
       ?? Self.defaultServicesPerCluster
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     writer.put("rules", rules, default: []) { rules in
       .list(
         rules.map { rule in

@@ -33,13 +33,15 @@ public struct ManifestError: Error, Hashable, Sendable, CustomStringConvertible 
 
 /// Collects errors while a document is read. A reference, so that the readers of nested maps add to
 /// one list; it never leaves the function that reads.
-final class FieldErrors {
+package final class FieldErrors {
   /// Limit of the errors that are listed; the rest is counted.
   static let limit = 50
   private(set) var errors: [FieldError] = []
   private(set) var omitted = 0
 
-  func add(_ path: String, _ reason: String, allowed: String = "") {
+  package init() {}
+
+  package func add(_ path: String, _ reason: String, allowed: String = "") {
     if isFull {
       omit()
     } else {
@@ -52,9 +54,9 @@ final class FieldErrors {
   /// Counts an error that is not listed.
   func omit() { omitted += 1 }
 
-  var isEmpty: Bool { errors.isEmpty }
+  package var isEmpty: Bool { errors.isEmpty }
 
-  var result: ManifestError {
+  package var result: ManifestError {
     omitted == 0
       ? ManifestError(errors)
       : ManifestError(errors + [FieldError(path: "", reason: "and \(omitted) more errors")])

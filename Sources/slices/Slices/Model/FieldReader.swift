@@ -1,10 +1,10 @@
-internal import Base
+package import Base
 
 /// Reads one map of a document field by field, and reports by path what does not fit.
 ///
 /// An absent field and an explicit `null` are the same. Nothing here throws: a reader goes on, so
 /// that a person sees all mistakes at once, and the caller looks at the list of errors in the end.
-struct FieldReader {
+package struct FieldReader {
   let path: String
   let errors: FieldErrors
   private let fields: [Value.Field]
@@ -13,7 +13,7 @@ struct FieldReader {
   private var ignored: [String] = []
 
   /// Reports and reads as an empty map if the value is not a map.
-  init(_ value: Value, at path: String, errors: FieldErrors) {
+  package init(_ value: Value, at path: String, errors: FieldErrors) {
     self.path = path
     self.errors = errors
     isMap = value.fields != nil
@@ -243,7 +243,7 @@ struct FieldReader {
   }
 
   /// Fields that this release does not know; kept when a register is written again.
-  var unknownFields: [Value.Field] {
+  package var unknownFields: [Value.Field] {
     fields.filter { !known.contains($0.name) }
   }
 
@@ -304,12 +304,12 @@ struct FieldReader {
     }
   }
 
-  static func quoted(_ text: String) -> String {
+  package static func quoted(_ text: String) -> String {
     "\"\(bare(text))\""
   }
 
   /// Text from outside as it may stand in a message: bounded, without control characters.
-  static func bare(_ text: String) -> String {
+  package static func bare(_ text: String) -> String {
     let shown = text.unicodeScalars.prefix(64).map { $0.properties.isSafeToPrint ? $0 : "?" }
     var out = String.UnicodeScalarView()
     out.append(contentsOf: shown)
@@ -327,7 +327,7 @@ extension Unicode.Scalar.Properties {
 }
 
 /// Builds a map; leaves out what has its default value unless everything is asked for.
-struct FieldWriter {
+package struct FieldWriter {
   let withDefaults: Bool
   private(set) var fields: [String: Value] = [:]
 

@@ -4,7 +4,7 @@ public import Base
 /// takes part only if it agrees with the slice. Clusters that ask for no label have no such register.
 public struct NamespaceLabels: Hashable, Sendable {
   /// The key of the slice label on a Namespace.
-  public static let name = "starling.dev/slice"
+  public static let name = SliceLabel.key
   /// The limit on labelled namespaces. A cluster with more publishes none.
   public static let limit = 1_024
 
@@ -31,7 +31,7 @@ public struct NamespaceLabels: Hashable, Sendable {
   }
 
   /// Of the namespaces that a slice names, those without its label. Ascending.
-  func missing(_ namespaces: [String], in slice: String) -> [String] {
+  package func missing(_ namespaces: [String], in slice: String) -> [String] {
     guard namespaces != [SliceMember.everyNamespace] else {
       return slices.values.contains(slice) ? [] : namespaces
     }
@@ -45,7 +45,7 @@ public struct NamespaceLabels: Hashable, Sendable {
   }
 
   /// The problem and its fix.
-  static func problem(_ namespace: String, in slice: String, of cluster: String) -> String {
+  package static func problem(_ namespace: String, in slice: String, of cluster: String) -> String {
     let finding =
       namespace == SliceMember.everyNamespace
       ? "no namespace of \(cluster) takes part yet"

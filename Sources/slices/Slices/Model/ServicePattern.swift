@@ -1,5 +1,5 @@
 /// Selects services: `namespace/name`, `namespace/*` or `*`.
-enum ServicePattern {
+package enum ServicePattern {
   static let rule = "namespace/name, namespace/* or *"
 
   static func valid(_ text: String) -> String? {
@@ -10,7 +10,7 @@ enum ServicePattern {
   }
 
   /// Returns the three patterns that select a service, the narrowest first.
-  static func all(matching service: ServiceName) -> [String] {
+  package static func all(matching service: ServiceName) -> [String] {
     [service.description, "\(service.namespace)/*", "*"]
   }
 }

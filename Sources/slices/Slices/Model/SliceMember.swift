@@ -46,7 +46,7 @@ public struct SliceMember: Hashable, Sendable {
   public static let namespaceLimit = 256
   /// A tunnel takes 16 ranges: these, the first block, and their IPv6 twins.
   public static let furtherBlockLimit = 7
-  static let greatestRank = 1 << 30
+  package static let greatestRank = 1 << 30
   /// Stands for each namespace that no slice of the cluster names and that is not the cluster's own.
   public static let everyNamespace = "*"
 
@@ -63,7 +63,7 @@ public struct SliceMember: Hashable, Sendable {
 }
 
 extension SliceMember: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     self.init(cluster: "", reading: &reader)
   }
 
@@ -101,7 +101,7 @@ extension SliceMember: SliceSection {
     }
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     writer.put("namespaces", namespaces)
     if let block { writer.put("block", .integer(Int64(block))) }
     if let furtherBlocks {

@@ -83,7 +83,7 @@ public struct SliceNetwork: Hashable, Sendable {
 }
 
 extension SliceNetwork: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     overlay = reader.choice("overlay", of: SliceOverlay.self) ?? .service
     maxClusters =
       reader.integer("maxClusters", in: BlockLayout.clusterRange) ?? Self.defaultMaxClusters
@@ -141,7 +141,7 @@ extension SliceNetwork: SliceSection {
     return cidr
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     if let cidr { writer.put("cidr", .string("\(cidr)")) }
     if let ipv6Cidr { writer.put("ipv6Cidr", .string("\(ipv6Cidr)")) }
     writer.put("maxClusters", maxClusters, default: Self.defaultMaxClusters)

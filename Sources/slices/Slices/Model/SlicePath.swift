@@ -1,3 +1,5 @@
+internal import Replication
+
 /// The names of the registers that the slice model uses (the table in `docs/` has the writers).
 public enum SlicePath: Hashable, Sendable {
   case cluster(String)
@@ -124,4 +126,13 @@ public struct ServiceName: Hashable, Comparable, Sendable, CustomStringConvertib
 
   /// `namespace/name`.
   public var description: String { "\(namespace)/\(name)" }
+}
+
+extension SlicePath {
+  /// Returns the names of all slices that have a register, ascending.
+  package static func sliceNames(in source: some RegisterSource) -> [String] {
+    source.paths(withPrefix: "slice/", in: .clusterset).compactMap {
+      if case .slice(let name) = SlicePath($0) { name } else { nil }
+    }
+  }
 }

@@ -22,7 +22,7 @@ extension SlicePlacement: SliceSection {
   static let labelRule =
     "a Kubernetes label key, not of kubernetes.io, k8s.io, x-k8s.io or starling.dev"
 
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     labels = reader.textMap("labels", limit: Self.entryLimit)
     for (key, value) in labels.sorted(by: { $0.key < $1.key }) {
       let path = "labels.\(FieldReader.bare(key))"
@@ -78,7 +78,7 @@ extension SlicePlacement: SliceSection {
     }
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     writer.put("labels", labels)
     writer.put("quotas", quotas.mapValues(\.description))
     writer.put("totalQuotas", totalQuotas.mapValues(\.description))

@@ -54,7 +54,7 @@ public enum TransportProtocol: String, CaseIterable, Hashable, Comparable, Senda
 }
 
 extension SliceIsolation: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     reader.refuseNothing(in: "enabled", cure: "write true or false")
     reader.refuseNothing(in: "ports", cure: "name ports, or leave the field out to allow all")
     enabled = reader.bool("enabled") ?? false
@@ -64,7 +64,7 @@ extension SliceIsolation: SliceSection {
     ports = PolicyPort.readList(&reader)
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     writer.put("enabled", enabled, default: false)
     writer.put("allowedNamespaces", allowedNamespaces)
     writer.put("ports", ports, default: []) {
@@ -125,7 +125,7 @@ public struct DSCP: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension SliceQoS: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     profile = reader.label("profile")
     ceilingKbps = reader.integer("ceilingKbps", in: Self.rateRange) ?? 0
     guaranteedKbps = reader.integer("guaranteedKbps", in: Self.rateRange) ?? 0
@@ -141,7 +141,7 @@ extension SliceQoS: SliceSection {
     }
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     if let profile { writer.put("profile", .string(profile)) }
     writer.put("ceilingKbps", ceilingKbps, default: 0)
     writer.put("guaranteedKbps", guaranteedKbps, default: 0)
@@ -199,7 +199,7 @@ public struct SliceDNS: Hashable, Sendable {
 }
 
 extension SliceDNS: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     ttl = reader.duration("ttl") ?? Self.defaultTTL
     if !Self.ttls.contains(ttl) || ttl.milliseconds % 1000 != 0 {
       reader.report("ttl", "\(ttl) is out of range", allowed: "0s to 5s in whole seconds")
@@ -214,7 +214,7 @@ extension SliceDNS: SliceSection {
     }
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     writer.put("ttl", ttl, default: Self.defaultTTL) { .string("\($0)") }
     writer.put("policy", policy, default: .local)
     writer.put("keepLast", keepLast, default: false)

@@ -40,7 +40,7 @@ public struct SliceRotation: Hashable, Sendable {
   public var lifetimeMilliseconds: Int64 { interval.milliseconds + marginMilliseconds }
 
   /// Whether the slice asks for a grace that is not the default, and that a release without the field would not give.
-  var needsGraceAbility: Bool {
+  package var needsGraceAbility: Bool {
     grace.milliseconds > 0 && grace != Self.defaultGrace(for: interval)
   }
 
@@ -52,7 +52,7 @@ public struct SliceRotation: Hashable, Sendable {
 }
 
 extension SliceRotation: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     interval =
       reader.duration("interval") ?? Self.defaultInterval
     if !Self.intervals.contains(interval) {
@@ -79,7 +79,7 @@ extension SliceRotation: SliceSection {
     }
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     writer.put("interval", interval, default: Self.defaultInterval) { .string("\($0)") }
     let standard = min(
       Self.defaultOverlap, TimeSpan(milliseconds: interval.milliseconds / 2))

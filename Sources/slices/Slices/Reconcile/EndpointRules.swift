@@ -13,6 +13,10 @@ public struct EndpointRules: Sendable {
     public var lines: [String]
     /// The elements of the set or map, ascending.
     public var elements: [String]
+
+    package init(head: String, lines: [String], elements: [String]) {
+      (self.head, self.lines, self.elements) = (head, lines, elements)
+    }
   }
 
   public private(set) var collections: [Collection] = []
@@ -30,6 +34,17 @@ public struct EndpointRules: Sendable {
     return [
       "\(match) \(address) . meta l4proto . th dport @open-\(slice) accept",
       "\(match) \(address) @portless-\(slice) meta l4proto { tcp, udp, sctp } accept",
+    ]
+  }
+
+  /// Returns rules that refuse matching packets that were not accepted before, so clients hear at once of a closed port
+  /// or an address without an endpoint. Of TCP only SYNs are answered: rules that are incomplete for a moment end no
+  /// connection.
+  public static func refusal(_ match: String) -> [String] {
+    [
+      "\(match) tcp flags & (syn | rst | ack) == syn reject with tcp reset",
+      "\(match) meta l4proto != tcp reject",
+      "\(match) drop",
     ]
   }
 
@@ -76,7 +91,7 @@ public struct EndpointRules: Sendable {
   }
 
   /// Returns a number below 32 that is equal for endpoints that need the same maps and rules.
-  static func kind(of endpoint: ExportedEndpoint) -> Int {
+  package static func kind(of endpoint: ExportedEndpoint) -> Int {
     var out = (endpoint.address.family == .v4 ? 1 : 0) | (endpoint.ports.isEmpty ? 2 : 0)
     for port in endpoint.ports {
       if port.transport == .udp { out |= 2 }

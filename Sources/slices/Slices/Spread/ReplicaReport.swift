@@ -58,7 +58,7 @@ public struct ReplicaReport: Hashable, Sendable {
 }
 
 extension ReplicaReport: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     // A later release may know more reasons not to scale.
     self.init(reader.string("state").flatMap(State.init) ?? .noConsent)
     let counts = 0...Spread.replicaLimit
@@ -71,7 +71,7 @@ extension ReplicaReport: SliceSection {
     working = reader.integer("working", in: counts)
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     writer.put("state", .string(state.rawValue))
     writer.put("cap", cap, default: 0)
     writer.put("replicas", replicas, default: 0)

@@ -37,7 +37,7 @@ public struct Spread: Hashable, Sendable {
   }
 
   /// The clusters that it names.
-  var clusters: [String] { TrafficPolicy(order: order, weights: weights).clusters }
+  package var clusters: [String] { TrafficPolicy(order: order, weights: weights).clusters }
 
   /// Returns the groups of clusters in the order in which they fill up, each with the weights of its clusters.
   func tiers(of members: [String]) -> [[String: Int]] {
@@ -52,7 +52,7 @@ public struct Spread: Hashable, Sendable {
 }
 
 extension Spread: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     let rule = "namespace/name, each \(NameRules.labelRule)"
     let name = reader.parsed("deployment", allowed: rule) { text -> DeploymentName? in
       let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
@@ -105,7 +105,7 @@ extension Spread: SliceSection {
     weights = TrafficPolicy.readWeights(&reader, hasOrder: !places.isEmpty)
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     let standard = Spread(deployment, replicas: replicas)
     writer.put("deployment", .string("\(deployment)"))
     writer.put("replicas", .integer(Int64(replicas)))

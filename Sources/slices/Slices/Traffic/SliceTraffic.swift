@@ -91,14 +91,14 @@ public struct TrafficPolicy: Hashable, Sendable {
   }
 
   /// The clusters that it names.
-  var clusters: [String] {
+  package var clusters: [String] {
     weights.keys.sorted()
       + order.compactMap { if case .cluster(let name) = $0 { name } else { nil } }
   }
 }
 
 extension SliceTraffic: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     policies = reader.list("policies", limit: 256).map { value, path in
       var item = FieldReader(value, at: path, errors: reader.errors)
       defer { item.refuseUnknownFields() }
@@ -110,7 +110,7 @@ extension SliceTraffic: SliceSection {
       "skipProbes", limit: 256, allowed: ServicePattern.rule, ServicePattern.valid)
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     writer.put("policies", policies, default: []) { .list($0.map { $0.value() }) }
     writer.put("followReplicas", followsReplicas, default: false)
     writer.put("frontDoor", allowsFrontDoors, default: false)
@@ -119,7 +119,7 @@ extension SliceTraffic: SliceSection {
 }
 
 extension TrafficPolicy: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     self.init(
       services: reader.texts(
         "services", limit: 64, allowed: ServicePattern.rule, ServicePattern.valid))
@@ -151,7 +151,7 @@ extension TrafficPolicy: SliceSection {
     return weights
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     writer.put("services", services)
     if order != Self.defaultOrder { writer.put("order", order.map(\.description)) }
     writer.put("weights", weights, default: [:]) {

@@ -73,7 +73,7 @@ public struct ClustersetView: Sendable {
   /// Reads everything again, keeping last valid sections.
   public mutating func rebuild(from source: some RegisterSource) {
     readClusters(from: source)
-    let names = Set(CurrentSlice.names(in: source))
+    let names = Set(SlicePath.sliceNames(in: source))
     drafts = Dictionary(
       names.map { ($0, SliceDraft($0, from: source, previous: drafts[$0])) },
       uniquingKeysWith: { a, _ in a })

@@ -51,7 +51,7 @@ public struct GatewayRecord: Hashable, Sendable {
 }
 
 extension GatewayRecord: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     // Written by releases that knew one gateway only.
     replica = reader.label("replica") ?? Self.first
     endpoints = reader.texts(
@@ -74,7 +74,7 @@ extension GatewayRecord: SliceSection {
     sinceMilliseconds = UInt64(reader.integer("since", in: 0...Int.max) ?? 0)
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     writer.put("endpoints", .list(endpoints.map { .string("\($0)") }))
     if !streams.isEmpty { writer.put("streams", .list(streams.map { .string("\($0)") })) }
     for (field, list) in [("names", names.datagrams), ("streamNames", names.streams)]

@@ -199,7 +199,7 @@ public struct EndpointPorts: Hashable, Sendable {
 }
 
 extension ServiceExport: SliceSection {
-  init(reading reader: inout FieldReader) {
+  package init(reading reader: inout FieldReader) {
     self.init(cluster: "", service: ServiceName(namespace: "", name: ""))
     type = reader.choice("type", of: ServiceType.self) ?? .clusterSetIP
     ports = ServicePort.readList(&reader)
@@ -250,7 +250,7 @@ extension ServiceExport: SliceSection {
     return writer.value
   }
 
-  func write(_ writer: inout FieldWriter) {
+  package func write(_ writer: inout FieldWriter) {
     writer.put("type", .string(type.rawValue))
     writer.put("ports", .list(ports.map(\.value)))
     writer.put("created", .integer(Int64(clamping: createdMilliseconds)))

@@ -1,15 +1,17 @@
 internal import Base
 
 /// The namespaces and ranges that slices claim in each cluster. It finds a slice's rivals without a look at all slices.
-struct SliceClaims: Sendable {
+package struct SliceClaims: Sendable {
   /// Slices by cluster, then namespace.
   private var namespaces: [String: [String: Set<String>]] = [:]
   /// By cluster.
   private var ranges: [String: RangeIndex] = [:]
-  /// Kept only for plans.
-  var load = GatewayLoad()
 
-  mutating func add(_ slice: String, network: SliceNetwork?, members: some Sequence<SliceMember>) {
+  package init() {}
+
+  package mutating func add(
+    _ slice: String, network: SliceNetwork?, members: some Sequence<SliceMember>
+  ) {
     let own = network?.ranges ?? []
     for member in members {
       for namespace in member.namespaces {
@@ -19,11 +21,11 @@ struct SliceClaims: Sendable {
     }
   }
 
-  func slices(naming namespace: String, in cluster: String) -> Set<String> {
+  package func slices(naming namespace: String, in cluster: String) -> Set<String> {
     namespaces[cluster]?[namespace] ?? []
   }
 
-  func slices(overlapping network: SliceNetwork?, in cluster: String) -> Set<String> {
+  package func slices(overlapping network: SliceNetwork?, in cluster: String) -> Set<String> {
     guard let index = ranges[cluster] else { return [] }
     return Set((network?.ranges ?? []).flatMap { index.slices(overlapping: $0) })
   }

@@ -1,0 +1,97 @@
+public import Base
+public import Slices
+
+/// One slice on one node: what leads traffic in, out and nowhere else.
+public struct HostSlice: Hashable, Sendable {
+  public var slice: String
+  public var device: String
+  /// The device's own address.
+  public var gatewayAddress: IPAddress
+  public var cidr: IPPrefix
+  public var block: IPPrefix
+  public var furtherBlocks: [IPPrefix] = []
+  /// The address that sources of this node's workloads are translated to.
+  public var nodeAddress: IPAddress
+  /// Real addresses that may enter the slice, ascending.
+  public var sources: [IPAddress]
+  /// The exported endpoints, ascending by slice address.
+  public var endpoints: [ExportedEndpoint]
+  /// See `SliceNetwork.ipv6Cidr`. With it, `sources` and `endpoints` have both families.
+  public var ipv6Cidr: IPPrefix?
+  /// The filter; `nil` if the slice has no access rules in force.
+  public var access: AccessFilter?
+  /// The source addresses of the endpoints that have a hostname.
+  public private(set) var members: [MemberSource] = []
+  /// The real addresses of endpoints that are the host's own.
+  public private(set) var ownTargets: Set<IPAddress> = []
+
+  /// All of the cluster's blocks.
+  public var blocks: [IPPrefix] { [block] + furtherBlocks }
+
+  /// The rules for `members`, once for each family.
+  public var memberRules: [MemberRules] {
+    families.map {
+      MemberRules(slice: $0.slice, cidr: $0.cidr, nodeAddress: $0.nodeAddress, members)
+    }
+  }
+
+  /// Sets `members` and `ownTargets` from the endpoints.
+  ///
+  /// - Parameters:
+  ///   - withdrawn: the slice addresses that are about to go away.
+  ///   - isOwn: returns true for an address of the host.
+  public mutating func findMembers(
+    in view: SliceView?, withdrawn: Set<IPAddress>, isOwn: (IPAddress) -> Bool
+  ) {
+    ownTargets = Set(endpoints.map(\.target).filter(isOwn))
+    let current = endpoints.filter { !withdrawn.contains($0.address) }
+    // The host's own programs send from the address of the device, unless they choose another.
+    let own = current.filter { ownTargets.contains($0.target) }.map { endpoint in
+      var endpoint = endpoint
+      let isTwin = endpoint.address.family != gatewayAddress.family
+      endpoint.target = (isTwin ? ipv6Cidr?.embedding(gatewayAddress) : nil) ?? gatewayAddress
+      return endpoint
+    }
+    members = MemberSource.all(of: current + own, in: view)
+  }
+
+  /// The slice once for each of its families. The twin has another name, for its nftables sets.
+  var families: [HostSlice] {
+    guard let prefix = ipv6Cidr else { return [self] }
+    var twin = self
+    twin.slice += "_6"
+    (twin.cidr, twin.block) = (prefix.embedding(cidr), prefix.embedding(block))
+    twin.furtherBlocks = furtherBlocks.map(prefix.embedding)
+    twin.nodeAddress = prefix.embedding(nodeAddress)
+    twin.gatewayAddress = prefix.embedding(gatewayAddress)
+    return [self, twin].map { whole in
+      var part = whole
+      part.sources.removeAll { $0.family != whole.cidr.network.family }
+      part.endpoints.removeAll { $0.address.family != whole.cidr.network.family }
+      return part
+    }
+  }
+
+  public init(
+    slice: String, device: String, gatewayAddress: IPAddress, cidr: IPPrefix, block: IPPrefix,
+    nodeAddress: IPAddress, sources: [IPAddress], endpoints: [ExportedEndpoint]
+  ) {
+    self.slice = slice
+    self.device = device
+    self.gatewayAddress = gatewayAddress
+    self.cidr = cidr
+    self.block = block
+    self.nodeAddress = nodeAddress
+    self.sources = sources
+    self.endpoints = endpoints
+  }
+}
+
+extension HostSlice {
+  public var borders: [SliceBorder] {
+    families.map {
+      SliceBorder(
+        cidr: $0.cidr, blocks: $0.blocks, members: $0.sources + [$0.gatewayAddress], filter: access)
+    }
+  }
+}
