@@ -1,9 +1,11 @@
 import Base
-import Controller
+import Naming
 import Replication
 import Slices
 import Standalone
 import Testing
+
+@testable import Controller
 
 @Suite struct ReconcileTests {
   func local(_ endpoints: Int = 1, headless: Bool = false) throws -> LocalServices {
@@ -205,9 +207,9 @@ import Testing
     var world = World()
     try world.apply(slice(members: [member("a")]))
     let services = try local()
-    let clients = ClientSlices.byAddress(world.view, cluster: "a", local: services)
+    let clients = ClientViews(world.view, cluster: "a", local: services).clients
     #expect(clients.count == 2 && clients.values.allSatisfy { $0 == ["blue"] })
-    #expect(ClientSlices.byAddress(world.view, cluster: "b", local: services).isEmpty)
+    #expect(ClientViews(world.view, cluster: "b", local: services).clients.isEmpty)
   }
 
   @Test func badServicesFilesNameTheField() {

@@ -105,7 +105,7 @@ public struct ConnectionTracker: Sendable {
     kind.caller =
       border.doors.contains(source) ? ConnectionCounts.Kind.frontDoor : border.pods[source]
     kind.rule = lookups.judge?.rule(.outbound, from: source, to: ends.server, ends.transport)
-    if !lookups.members.contains(source) {
+    if !lookups.members.contains(source), !border.memberRanges.hold(source) {
       (kind.stop, kind.rule) = (.membership, nil)
     } else if post == .filters {
       kind.stop = .nodeFilter

@@ -42,6 +42,10 @@ public enum RouteRequests {
   static let localType: UInt8 = 2
   static let unreachableType: UInt8 = 7
 
+  public static func routes(_ family: IPAddress.Family) -> [UInt8] {
+    header(NetlinkNumbers.getRoute, NetlinkNumbers.dump, family).bytes
+  }
+
   public static func rules(_ family: IPAddress.Family) -> [UInt8] {
     header(NetlinkNumbers.getRule, NetlinkNumbers.dump, family).bytes
   }

@@ -7,6 +7,8 @@ public struct HostNeeds: Hashable, Sendable {
   public private(set) var ranges: [IPPrefix: String] = [:]
   /// Workloads that are not the host itself, such as containers: only their packets are forwarded.
   public private(set) var guests: Set<IPAddress> = []
+  /// The prefixes of further guests.
+  public private(set) var guestRanges: Set<IPPrefix> = []
   /// The families in which each slice has guests.
   public private(set) var forwarded: [String: Set<IPAddress.Family>] = [:]
   /// Devices of slices that exist and are not served; `nil`: not known, since the state may be an old one.
@@ -29,14 +31,14 @@ public struct HostNeeds: Hashable, Sendable {
       ranges[slice.cidr] = slice.device
       if let prefix = slice.ipv6Cidr { ranges[prefix.embedding(slice.cidr)] = slice.device }
       let others = (slice.sources + slice.endpoints.map(\.target)).filter {
-        !own.contains($0) && Self.loopback?.contains($0) != true
+        !own.contains($0) && !$0.isLoopback
       }
       guests.formUnion(others)
-      forwarded[slice.slice] = Set(others.map(\.family))
+      let wide = slice.sourceRanges.filter { !$0.network.isLoopback }
+      guestRanges.formUnion(wide)
+      forwarded[slice.slice] = Set(others.map(\.family) + wide.map(\.network.family))
     }
   }
-
-  static let loopback = IPPrefix("127.0.0.0/8")
 
   /// Returns the ranges whose packets must not leave outside a tunnel.
   ///

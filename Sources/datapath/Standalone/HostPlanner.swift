@@ -118,6 +118,9 @@ public struct HostPlanner: Sendable {
   /// The `ClusterPlan.withdrawnImports` of the last plan.
   private var withdrawnImports: [String: [ServiceExport]] = [:]
 
+  /// The `HostSlice.masqueraded` of the last plan.
+  private var masqueraded: Set<IPAddress> = []
+
   private struct Inputs: Equatable, Sendable {
     var services: LocalServices
     var network: Network
@@ -226,10 +229,11 @@ public struct HostPlanner: Sendable {
       + inherited.rules(beside: known, services, isKept: plan.doubt.clusterSet != nil)
     for index in rules.indices {
       let view = plan.view.slices[rules[index].slice]
-      rules[index].findMembers(in: view, withdrawn: plan.withdrawnEndpoints) { [network] in
-        network.addresses.contains($0) || HostNeeds.loopback?.contains($0) == true
-      }
+      rules[index].findMembers(in: view, withdrawn: plan.withdrawnEndpoints, isOwn: isOwn)
+      rules[index].findMasqueraded(
+        in: services, kept: masqueraded.intersection(plan.withdrawnEndpoints))
     }
+    masqueraded = Set(rules.flatMap(\.masqueraded))
     return Plan(
       gateway: gateway, rules: rules.filter { refusals[$0.slice] == nil },
       needs: HostNeeds(
@@ -237,7 +241,11 @@ public struct HostPlanner: Sendable {
         isConfirmed: plan.doubt.clusterSet == nil), refusals: refusals, endpoints: endpoints)
   }
 
-  /// Leaves out withdrawn endpoints whose real address now belongs to another namespace.
+  private func isOwn(_ address: IPAddress) -> Bool {
+    address.isLoopback || network.addresses.contains(address)
+  }
+
+  /// Leaves out withdrawn endpoints whose real address now belongs to another namespace. The host itself serves many.
   private func endpoints(of plan: ClusterPlan) -> [ExportedEndpoint] {
     let all = Array(plan.endpoints.values.joined())
     guard !plan.withdrawnEndpoints.isEmpty else { return all }
@@ -246,7 +254,7 @@ public struct HostPlanner: Sendable {
       for address in addresses { owners[address] = namespace }
     }
     return all.filter { endpoint in
-      !plan.withdrawnEndpoints.contains(endpoint.address)
+      !plan.withdrawnEndpoints.contains(endpoint.address) || isOwn(endpoint.target)
         || owners[endpoint.target].map { $0 == endpoint.service.namespace } ?? true
     }
   }

@@ -146,6 +146,8 @@ final class TunnelDevice: Sendable {
       "ipv4/conf/\(name)/forwarding", isRouter || families.contains(.v4) ? "1" : "0")
     try? NetworkSetting.write(
       "ipv6/conf/\(name)/force_forwarding", families.contains(.v6) ? "1" : "0")
+    // For endpoints on loopback. The gateway itself writes only packets between addresses of the slice.
+    try? NetworkSetting.write("ipv4/conf/\(name)/route_localnet", "1")
   }
 
   private static func explain(_ code: Int32, _ name: String) -> String {

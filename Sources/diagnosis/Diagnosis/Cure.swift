@@ -63,7 +63,7 @@ struct Cure {
     case .noReadyEndpoints:
       "Check the readiness of its Pods, or `ready` in the services file. A new endpoint also waits until its node or host serves it."
     case .endpointUnreachable:
-      "Start the application, or correct its address and `targetPort` in the services file."
+      "Start the application, or correct its address and port, in the services file or with `starling export`."
     case .checkFailing: "Mend the application, or correct `check.http` in the services file."
     case .probeFailing, .probeNeverAnswered:
       facts.exportFault != .networkPolicy
@@ -103,7 +103,8 @@ struct Cure {
         + (facts.firewall == nil ? ", and make the rule permanent." : ".")
     case .routeConflict: "Delete the route, or give the slice another `cidr`."
     case .rangeOverlap: "Give the slice another `cidr`."
-    case .resolverNotForwarding: "Forward the zones to the peer: see docs/guides/resolvers.md."
+    case .resolverNotForwarding:
+      "Forward the zones to the peer: run `starling setup --resolver` on the host, or see docs/guides/resolvers.md."
     case .resolverNotAllowed: "Set `standalone.dns.clients: all`, and restart starlingd."
     case .apiServerUnreachable: "Check the API server, and NetworkPolicies in the peer's namespace."
     case .rightsMissing: "Apply Starling's manifests again; with Helm, run `helm upgrade`."

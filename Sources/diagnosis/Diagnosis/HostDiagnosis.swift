@@ -48,20 +48,16 @@ public struct HostDiagnosis: Sendable {
     own: Set<IPAddress>
   ) {
     self.slices = slices
-    let sources = slices.flatMap(\.sources)
-    guests = Set(Set(sources).subtracting(own).prefix(1024))
+    let sources = slices.flatMap(\.sampleSources)
+    guests = Set(Set(sources).subtracting(own).filter { !$0.isLoopback }.prefix(1024))
     let hasClients = !slices.isEmpty && !nameServers.isEmpty && !services.workloads.isEmpty
     let isRefused =
-      !showsNamesToAll && nameServers.allSatisfy { Self.isLoopback($0.address) }
-      && !sources.contains(where: Self.isLoopback)
+      !showsNamesToAll && nameServers.allSatisfy(\.address.isLoopback)
+      && !sources.contains(where: \.isLoopback)
     refusesLocalResolver = hasClients && isRefused
     needsLookup =
       hasClients && !isRefused
       && services.workloads.flatMap(\.addresses).contains(where: own.contains)
-  }
-
-  private static func isLoopback(_ address: IPAddress) -> Bool {
-    address.family == .v4 ? address.value >> 24 == 127 : address.value == 1
   }
 
   /// The devices between IPv4 guests and their slices, by `routes`. Only these have to forward.
@@ -69,7 +65,7 @@ public struct HostDiagnosis: Sendable {
     let guests = guests.filter { $0.family == .v4 }
     let table = table(.v4).sorted { $0.range.length > $1.range.length }
     let devices =
-      slices.filter { $0.sources.contains(where: guests.contains) }.map(\.device)
+      slices.filter { $0.sampleSources.contains(where: guests.contains) }.map(\.device)
       + guests.compactMap { guest in table.first { $0.range.contains(guest) }?.device }
     return Set(devices).sorted()
   }

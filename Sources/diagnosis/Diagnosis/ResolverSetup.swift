@@ -31,6 +31,9 @@ public struct ResolverSetup: Hashable, Sendable {
   /// Whether programs ask systemd-resolved through its module, and so ignore `resolv.conf` (nss-resolve(8)).
   public var hasResolvedModule: Bool { sources.contains("resolve") }
 
+  /// Whether they ask it at all: also through its stub listener (systemd-resolved(8)).
+  public var usesResolved: Bool { hasResolvedModule || servers.first == IPAddress("127.0.0.53") }
+
   /// The domain of a Kubernetes cluster, if these are the files of one of its Pods.
   public var clusterDomain: String? {
     searchDomains.first { $0.hasPrefix("svc.") }.map { String($0.dropFirst(4)) }
@@ -38,13 +41,14 @@ public struct ResolverSetup: Hashable, Sendable {
 
   /// The advice for a client whose files are not known.
   public static let generalCure =
-    "If `starling doctor` finds no fault, the client's resolver has to forward the zone to the peer: see docs/guides/resolvers.md."
+    "If `starling doctor` finds no fault, the client's resolver has to forward the zone to the peer: see docs/guides/resolvers.md. On the peer's host, `starling setup --resolver` does that."
 
   /// The advice if programs do not find the names of slices.
   public var cure: String {
-    if hasResolvedModule || servers.first == IPAddress("127.0.0.53") {
+    if usesResolved {
       return "This host uses systemd-resolved. Set DNS= to the peer's address and "
-        + "Domains=~slice.local ~clusterset.local: see docs/guides/resolvers.md#systemd-resolved."
+        + "Domains=~slice.local ~clusterset.local: see docs/guides/resolvers.md#systemd-resolved. "
+        + "On the peer's host, `starling setup --resolver` does that."
     }
     guard !sources.isEmpty, sources.filter({ $0 != "files" }).first != "dns" else {
       return Self.generalCure

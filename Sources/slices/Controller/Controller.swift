@@ -286,9 +286,8 @@ public struct Controller: Sendable {
     if local.clients == .workloads,
       observation.hasSliceChanges || workloads.map({ $0.services != local.services }) ?? true
     {
-      let known = ClientSlices.byAddress(
-        view, cluster: cluster, local: local.services ?? LocalServices())
-      workloads = (local.services, ClientViews(clients: known))
+      let known = ClientViews(view, cluster: cluster, local: local.services ?? LocalServices())
+      workloads = (local.services, known)
     }
     let clients =
       (local.clients == .workloads ? workloads?.clients : nil) ?? ClientViews(others: Set(slices))

@@ -51,6 +51,7 @@ public struct APIListeners: Sendable {
       let router = router("unix")
       HealthRoutes(service: service, metrics: MetricsText(registry, lifetime: .zero))
         .add(to: router)
+      HostRoutes(service: service).add(to: router)
       APIRoutes(service: service, scans: scans).add(to: router)
       return router
     }

@@ -130,7 +130,11 @@ public struct APIExplanation: Codable, Hashable, Sendable {
     public var isUDP = false
     /// The addresses of a standalone cluster that may enter the slice; `nil` on Kubernetes.
     public var sources: [String]?
-    /// Those of them that are exported endpoints on the peer's own host.
+    /// The prefixes that may do so too.
+    public var sourceRanges: [String]?
+    /// The namespace of the programs on the peer's host; empty if they have none in the slice. Earlier releases do not send it.
+    public var hostNamespace: String?
+    /// Those of `sources` that are exported endpoints on the peer's own host.
     public var hostEndpoints: [String]?
 
     public init() {}

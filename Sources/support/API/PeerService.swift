@@ -39,6 +39,9 @@ public protocol PeerService: Sendable {
     of id: Digest, timeoutMilliseconds: UInt64
   ) async throws -> AsyncStream<APIProgress>
   func join(token: String) async throws -> APIJoinAnswer
+  func host() async throws -> APIHost
+  /// Returns when the change is durable.
+  func change(host: APIHostChange) async throws -> APIHost
   func backup() async throws -> APIBackup
   func memberEvents() async throws -> AsyncStream<APIMemberEvent>
   /// Whether the key holds `read` at present, through a valid grant (or is a root key).

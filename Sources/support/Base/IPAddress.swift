@@ -39,6 +39,9 @@ public struct IPAddress: Hashable, Comparable, Sendable, CustomStringConvertible
     }
   }
 
+  /// True for 127.0.0.0/8 and ::1.
+  public var isLoopback: Bool { family == .v4 ? value >> 24 == 127 : value == 1 }
+
   public static func < (a: Self, b: Self) -> Bool {
     a.family == b.family ? a.value < b.value : a.family < b.family
   }

@@ -153,6 +153,11 @@ public enum Files {
     }
   }
 
+  /// Lets all users read a file, or list and enter a directory.
+  public static func share(_ path: String) throws(SystemError) {
+    guard chmod(path, exists("\(path)/.") ? 0o755 : 0o644) == 0 else { throw .writing(path) }
+  }
+
   /// Makes the creation or renaming of a file durable.
   public static func syncDirectory(of path: String) throws(SystemError) {
     let handle = open(directory(of: path), O_RDONLY | O_DIRECTORY | O_CLOEXEC)

@@ -1,6 +1,7 @@
 public import Base
 internal import CLinux
 internal import Dispatch
+internal import Glibc
 internal import Synchronization
 
 /// `host:port` to addresses. A numeric address costs a parse; names are resolved on other threads and
@@ -137,19 +138,28 @@ public final class AddressResolver: Sendable {
   /// Blocks.
   private static func askNameServer(_ text: String) -> Answer {
     guard let (host, port) = split(text) else { return .failure(.badAddress(text)) }
-    var found = [starling_address](repeating: starling_address(), count: maximumAddresses)
-    let count = starling_resolve(host, &found, Int32(maximumAddresses))
+    let found = addresses(of: host)
+    return found.addresses.isEmpty
+      ? .failure(.unresolvable(host, found.error))
+      : .success(found.addresses.map { IPEndpoint($0, port: port) })
+  }
+
+  /// Looks a name up without the cache, and blocks meanwhile. `isDenied` says that a name server knows no address for it.
+  package static func addresses(of host: String, limit: Int = maximumAddresses)
+    -> (addresses: [IPAddress], error: String, isDenied: Bool)
+  {
+    var found = [starling_address](repeating: starling_address(), count: limit)
+    let count = starling_resolve(host, &found, Int32(limit))
     guard count >= 0 else {
-      return .failure(.unresolvable(host, String(cString: starling_resolve_error(count))))
+      // -5 is `EAI_NODATA`, which netdb.h has only with `_GNU_SOURCE`.
+      return ([], String(cString: starling_resolve_error(count)), [EAI_NONAME, -5].contains(count))
     }
-    let endpoints = found.prefix(Int(count)).compactMap { address in
-      withUnsafeBytes(of: address.bytes) { bytes in
-        IPAddress(bytes: bytes.prefix(address.family == 4 ? 4 : 16))
-          .map { IPEndpoint($0, port: port) }
+    let addresses = found.prefix(Int(count)).compactMap { address in
+      withUnsafeBytes(of: address.bytes) {
+        IPAddress(bytes: $0.prefix(address.family == 4 ? 4 : 16))
       }
     }
-    return endpoints.isEmpty
-      ? .failure(.unresolvable(host, "no address found")) : .success(endpoints)
+    return (addresses, "no address found", false)
   }
 }
 

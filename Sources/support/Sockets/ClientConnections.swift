@@ -1,4 +1,5 @@
 package import Base
+internal import Glibc
 package import Host
 package import NIOCore
 internal import Synchronization
@@ -139,6 +140,16 @@ package final class ClientConnection: Sendable {
   /// Where the client reached this listener.
   package var localAddress: IPEndpoint? { channel.localAddress.flatMap { IPEndpoint($0) } }
   package var remoteAddress: IPEndpoint? { channel.remoteAddress.flatMap { IPEndpoint($0) } }
+
+  /// Returns true for a process of root or of this process's user, on a Unix socket (`SO_PEERCRED` in unix(7)).
+  package func isOwner() async -> Bool {
+    typealias Credentials = (process: Int32, user: UInt32, group: UInt32)
+    guard source == nil, let socket = channel as? any SocketOptionProvider else { return false }
+    let found: EventLoopFuture<Credentials> = socket.unsafeGetSocketOption(
+      level: NIOBSDSocket.OptionLevel.socket, name: NIOBSDSocket.Option(rawValue: SO_PEERCRED))
+    guard let user = try? await found.get().user else { return false }
+    return user == 0 || user == geteuid()
+  }
 
   /// Who signed the last request, as the hash of the key.
   package var member: Digest? { identity.withLock { $0 } }

@@ -1,8 +1,6 @@
 import CNode
 import Foundation
 
-@testable import Fixtures
-
 /// A process that gets no socket of this one. `Foundation.Process` closes those that it sees before it forks, and another
 /// thread may open one in between: its port then stays in use as long as the child runs.
 struct Child {

@@ -136,6 +136,9 @@ final class FakePeer: PeerService {
     }
   }
 
+  func host() async throws -> APIHost { throw APIProblem.conflict("It is not a host.") }
+  func change(host: APIHostChange) async throws -> APIHost { try await self.host() }
+
   func join(token: String) async throws -> APIJoinAnswer {
     guard token == "good" else { throw APIProblem.badRequest("The token is damaged.") }
     return APIJoinAnswer(

@@ -14,6 +14,12 @@ public struct HostSlice: Hashable, Sendable {
   public var nodeAddress: IPAddress
   /// Real addresses that may enter the slice, ascending.
   public var sources: [IPAddress]
+  /// The prefixes that may do so too, ascending.
+  public var sourceRanges: [IPPrefix] = []
+  /// The namespace of the host's own programs; `nil` if they have none in this slice.
+  public var hostNamespace: String?
+  /// The slice addresses of the endpoints that are called from the host's own address, ascending.
+  public var masqueraded: [IPAddress] = []
   /// The exported endpoints, ascending by slice address.
   public var endpoints: [ExportedEndpoint]
   /// See `SliceNetwork.ipv6Cidr`. With it, `sources` and `endpoints` have both families.
@@ -24,6 +30,12 @@ public struct HostSlice: Hashable, Sendable {
   public private(set) var members: [MemberSource] = []
   /// The real addresses of endpoints that are the host's own.
   public private(set) var ownTargets: Set<IPAddress> = []
+
+  /// `sources`, and an address of each of the first prefixes, to follow through the host's routes and firewall.
+  public var sampleSources: [IPAddress] {
+    // The first address of a network is usually the host's own.
+    sourceRanges.prefix(16).map { $0.address(at: 2) ?? $0.network } + sources
+  }
 
   /// All of the cluster's blocks.
   public var blocks: [IPPrefix] { [block] + furtherBlocks }
@@ -55,6 +67,20 @@ public struct HostSlice: Hashable, Sendable {
     members = MemberSource.all(of: current + own, in: view)
   }
 
+  /// Sets `masqueraded`. A machine that has a name, as a managed database has, has no route into the slice.
+  ///
+  /// - Parameter kept: the withdrawn endpoints that were masqueraded, which clients may still call.
+  mutating func findMasqueraded(in local: LocalServices, kept: Set<IPAddress>) {
+    let named = local.services.filter { !$0.names.isEmpty }.map { service in
+      (service.service, Set(service.endpoints.filter(\.isResolved).map(\.address)))
+    }
+    let resolved = Dictionary(named) { first, _ in first }
+    masqueraded = endpoints.filter {
+      kept.contains($0.address)
+        || (resolved[$0.service]?.contains($0.target) == true && !ownTargets.contains($0.target))
+    }.map(\.address)
+  }
+
   /// The slice once for each of its families. The twin has another name, for its nftables sets.
   var families: [HostSlice] {
     guard let prefix = ipv6Cidr else { return [self] }
@@ -67,6 +93,8 @@ public struct HostSlice: Hashable, Sendable {
     return [self, twin].map { whole in
       var part = whole
       part.sources.removeAll { $0.family != whole.cidr.network.family }
+      part.sourceRanges.removeAll { $0.network.family != whole.cidr.network.family }
+      part.masqueraded.removeAll { $0.family != whole.cidr.network.family }
       part.endpoints.removeAll { $0.address.family != whole.cidr.network.family }
       return part
     }
@@ -90,8 +118,10 @@ public struct HostSlice: Hashable, Sendable {
 extension HostSlice {
   public var borders: [SliceBorder] {
     families.map {
-      SliceBorder(
+      var border = SliceBorder(
         cidr: $0.cidr, blocks: $0.blocks, members: $0.sources + [$0.gatewayAddress], filter: access)
+      border.memberRanges = $0.sourceRanges
+      return border
     }
   }
 }

@@ -58,6 +58,7 @@ public enum HostSliceRules {
       for item in members.flatMap(\.1.collections) + answers.flatMap(\.collections) {
         out.set(item.head, item.lines, item.elements)
       }
+      let loopback = slices.compactMap(LoopbackRules.init)
       let tracking = endpoints.flatMap(\.tracking)
       let translation = endpoints.flatMap(\.translation)
       // What the node's own processes send does not pass prerouting.
@@ -70,17 +71,26 @@ public enum HostSliceRules {
       chain("output", "nat", "output", "-100", &out) { translation }
       chain("postrouting", "nat", "postrouting", "srcnat", &out) {
         members.flatMap { slice, rules in
-          rules.translation("oifname \"\(slice.device)\"") + rules.translation(local(slice))
+          masquerading(slice) + rules.translation("oifname \"\(slice.device)\"")
+            + rules.translation(local(slice))
             + source(slice)
         }
       }
       // A call to an endpoint on the host itself does not pass postrouting.
-      let arriving = members.filter { !$0.0.ownTargets.isEmpty }.flatMap {
-        $1.translation(local($0))
-      }
+      let arriving =
+        members.filter { !$0.0.ownTargets.isEmpty }.flatMap {
+          $1.translation(local($0))
+        } + loopback.map(\.translation)
       if !arriving.isEmpty { chain("input-source", "nat", "input", "100", &out) { arriving } }
       let questions = answers.flatMap(\.questions)
       if !questions.isEmpty { chain("questions", "filter", "input", "110", &out) { questions } }
+      if !loopback.isEmpty {
+        chain("loopback-routing", "filter", "prerouting", "-90", &out) {
+          loopback.flatMap(\.routing)
+        }
+        chain("loopback-input", "filter", "input", "50", &out) { loopback.flatMap(\.delivery) }
+        chain("loopback-output", "filter", "output", "-150", &out) { loopback.map(\.answers) }
+      }
       chain("forward", "filter", "forward", "filter", &out) { slices.flatMap { filter($0) } }
       chain("input", "filter", "input", "filter", &out) { slices.flatMap { input($0) } }
     }
@@ -115,11 +125,16 @@ public enum HostSliceRules {
   private static func sets(_ slice: HostSlice, _ endpoints: EndpointRules, _ out: inout Script) {
     let type = slice.cidr.network.family == .v4 ? "ipv4_addr" : "ipv6_addr"
     out.set("set src-\(slice.slice)", ["type \(type)"], slice.sources.map { "\($0)" })
+    if !slice.sourceRanges.isEmpty {
+      let list = slice.sourceRanges.map(\.description).joined(separator: ", ")
+      out.set(
+        "set net-\(slice.slice)", ["type \(type)", "flags interval", "elements = { \(list) }"], [])
+    }
     for item in endpoints.collections { out.set(item.head, item.lines, item.elements) }
   }
 
   /// Matches a call to an endpoint of the own cluster.
-  private static func local(_ slice: HostSlice) -> String {
+  static func local(_ slice: HostSlice) -> String {
     "ct status dnat ct original \(family(slice)) daddr \(slice.blocks.nftRanges)"
   }
 
@@ -127,14 +142,28 @@ public enum HostSliceRules {
   /// the own cluster too: it would answer a neighbour directly, past the translation.
   private static func source(_ slice: HostSlice) -> [String] {
     let ip = family(slice)
-    let own = "\(ip) saddr @src-\(slice.slice) snat \(ip) to \(slice.nodeAddress)"
-    return [
-      "oifname \"\(slice.device)\" \(own)",
-      // The gateway lets only TCP and ICMP back to the device's own address.
-      "oifname \"\(slice.device)\" \(ip) saddr \(slice.gatewayAddress) meta l4proto != { tcp, icmp, icmpv6 } "
-        + "snat \(ip) to \(slice.nodeAddress)",
-      "\(local(slice)) iifname != \"\(slice.device)\" \(own)",
-    ]
+    let own = sourceSets(slice).map { "\(ip) saddr \($0) snat \(ip) to \(slice.nodeAddress)" }
+    // The gateway lets only TCP and ICMP back to the device's own address.
+    let device =
+      "\(ip) saddr \(slice.gatewayAddress) meta l4proto != { tcp, icmp, icmpv6 } "
+      + "snat \(ip) to \(slice.nodeAddress)"
+    return (own + [device]).map { "oifname \"\(slice.device)\" \($0)" }
+      + own.map { "\(local(slice)) iifname != \"\(slice.device)\" \($0)" }
+  }
+
+  private static func sourceSets(_ slice: HostSlice) -> [String] {
+    ["@src-\(slice.slice)"] + (slice.sourceRanges.isEmpty ? [] : ["@net-\(slice.slice)"])
+  }
+
+  /// Matches a packet whose source may not enter the slice.
+  static func stranger(_ slice: HostSlice) -> String {
+    sourceSets(slice).map { "\(family(slice)) saddr != \($0)" }.joined(separator: " ")
+  }
+
+  private static func masquerading(_ slice: HostSlice) -> [String] {
+    guard !slice.masqueraded.isEmpty else { return [] }
+    let list = slice.masqueraded.map(\.description).joined(separator: ", ")
+    return ["ct status dnat ct original \(family(slice)) daddr { \(list) } masquerade"]
   }
 
   /// Into the cluster: to exported endpoints at exported ports only, from slice addresses only. Into
@@ -148,8 +177,7 @@ public enum HostSliceRules {
       "\(device) ct state established,related accept",
       "\(device) ct status dnat meta l4proto \(icmp) accept",
     ] + exported(slice, from: device) + EndpointRules.refusal(device) + [
-      "ct direction original ct original \(ip) daddr \(slice.cidr) "
-        + "\(ip) saddr != @src-\(slice.slice) drop"
+      "ct direction original ct original \(ip) daddr \(slice.cidr) \(stranger(slice)) drop"
     ]
   }
 

@@ -16,6 +16,7 @@ public enum HostSlices {
     allocators: [String: AddressAllocator], withdrawn: [String: [ServiceExport]] = [:]
   ) -> [HostSlice] {
     let owners = local.addressesByNamespace()
+    let allRanges = local.rangesByNamespace()
     let endpoints = Dictionary(grouping: endpoints, by: \.slice)
     return GatewayReconciler.desired(view, cluster: cluster).state.devices.compactMap { device in
       guard let slice = view.slices[device.slice], let member = slice.member(cluster) else {
@@ -33,16 +34,24 @@ public enum HostSlices {
         }.sorted(),
         endpoints: (endpoints[device.slice] ?? []).sorted { $0.address < $1.address })
       (out.ipv6Cidr, out.furtherBlocks) = (device.ipv6Cidr, device.furtherBlocks)
+      // A wide prefix can contain the slice's own range.
+      let inner = [device.cidr, device.ipv6Cidr?.embedding(device.cidr)].compactMap { $0 }
+      let ranges = allRanges.filter { member.includes(namespace: $0.key) }.mapValues { all in
+        all.filter { device.ipv6Cidr != nil || $0.network.family == device.cidr.network.family }
+          .flatMap { $0.subtracting(inner) }
+      }
+      out.sourceRanges = ranges.values.joined().sorted()
+      out.hostNamespace = local.hostNamespace.flatMap { member.includes(namespace: $0) ? $0 : nil }
       guard slice.access.mode != .off else { return out }
-      // The host's own processes belong to no namespace.
+      // The host's own programs send from the address of the device.
       var callers = local.callers(among: owners.filter { member.includes(namespace: $0.key) })
       for address in [device.address, device.ipv6Cidr?.embedding(device.address)].compactMap({ $0 })
       {
-        callers[address] = []
+        callers[address] = out.hostNamespace.map { [$0] } ?? []
       }
       let compiler = AccessCompiler(
         slice, cluster: cluster, view, withdrawn: withdrawn[slice.name] ?? [])
-      out.access = compiler.filter(callers: callers, endpoints: out.endpoints)
+      out.access = compiler.filter(callers: callers, ranges: ranges, endpoints: out.endpoints)
       return out
     }
   }

@@ -39,10 +39,12 @@ public struct InheritedRules: Sendable {
     }
     guard !slices.isEmpty else { return [] }
     let sources = Set(local.addressesByNamespace().values.joined())
+    let ranges = Array(local.rangesByNamespace().values.joined())
     let services = Dictionary(local.services.map { ($0.service, $0) }) { first, _ in first }
     return slices.map { old in
       var slice = old
       slice.sources = old.sources.filter(sources.contains)
+      slice.sourceRanges = old.sourceRanges.filter { ranges.hold($0) }
       slice.endpoints = old.endpoints.compactMap { endpoint in
         guard let service = services[endpoint.service], service.export?.slice == old.slice,
           let listed = service.endpoints.first(where: { $0.address == endpoint.target })
@@ -67,6 +69,9 @@ extension HostSlice {
     out["ipv6Cidr"] = ipv6Cidr.map { .string("\($0)") }
     if !furtherBlocks.isEmpty {
       out["furtherBlocks"] = .array(furtherBlocks.map { .string("\($0)") })
+    }
+    if !sourceRanges.isEmpty {
+      out["sourceRanges"] = .array(sourceRanges.map { .string("\($0)") })
     }
     out["access"] = access?.json
     out["sources"] = .array(sources.map { .string("\($0)") })
@@ -103,6 +108,7 @@ extension HostSlice {
       sources: (json["sources"]?.array ?? []).compactMap(address), endpoints: endpoints)
     ipv6Cidr = IPPrefix(json["ipv6Cidr"]?.string ?? "")
     furtherBlocks = (json["furtherBlocks"]?.array ?? []).compactMap { IPPrefix($0.string ?? "") }
+    sourceRanges = (json["sourceRanges"]?.array ?? []).compactMap { IPPrefix($0.string ?? "") }
     access = json["access"].map(AccessFilter.init)
   }
 }

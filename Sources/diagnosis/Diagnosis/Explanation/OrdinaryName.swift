@@ -24,10 +24,6 @@ struct OrdinaryName {
   }
 }
 
-extension ServiceName {
-  var clustersetName: String { "\(name).\(namespace).svc.\(NameRules.clustersetZone)" }
-}
-
 extension Finding {
   /// Whether it is the operator's warning that a Service lacks endpoints of other clusters.
   var isNotSpanning: Bool { code == "NotSpanning" }

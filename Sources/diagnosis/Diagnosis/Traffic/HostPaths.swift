@@ -32,7 +32,7 @@ public struct HostPaths: Sendable {
   public struct Server: Sendable {
     /// Its real address and port.
     public var endpoint: IPEndpoint
-    /// The host's address in the slice; `nil` if the server runs on the host and needs no route to it.
+    /// The host's address in the slice; `nil` if the server needs no route to it.
     public var gatewayAddress: IPAddress?
   }
 
@@ -43,7 +43,8 @@ public struct HostPaths: Sendable {
 
   /// Takes the host's firewall, its slices, its own addresses and its routes.
   public init(_ rules: FirewallRules, slices: [HostSlice], own: Set<IPAddress>, routes: [Route]) {
-    (self.rules, self.own) = (rules, own)
+    self.rules = rules
+    self.own = own.union(slices.flatMap(\.sources).filter(\.isLoopback))
     self.slices = Dictionary(slices.map { ($0.slice, $0) }) { $1 }
     self.routes = routes.sorted { $0.range.length > $1.range.length }
   }
@@ -69,7 +70,8 @@ public struct HostPaths: Sendable {
     }
     for port in plan.callable where service ?? port.service == port.service {
       guard let slice = slices[port.slice] else { continue }
-      for source in slice.sources.prefix(32) where source.family == port.endpoint.address.family {
+      for source in slice.sampleSources.prefix(32)
+      where source.family == port.endpoint.address.family {
         add(
           obstacles(from: own.contains(source) ? nil : source, to: port),
           "\(port.transport.rawValue) from \(source) to \(port.endpoint) in \(port.exporter), or its answers"
@@ -87,7 +89,7 @@ public struct HostPaths: Sendable {
       func isGuest(_ address: IPAddress) -> Bool {
         guests.contains(address) && address.family == slice.cidr.network.family
       }
-      let calls = slice.sources.filter(isGuest).prefix(32).map {
+      let calls = slice.sampleSources.filter(isGuest).prefix(32).map {
         (Packet(from: end($0), to: far, .tcp, isTranslated: false), "from \($0) to the slice")
       }
       let served = slice.endpoints.filter { isGuest($0.target) }.prefix(32).flatMap { endpoint in
@@ -125,7 +127,8 @@ public struct HostPaths: Sendable {
     else { return nil }
     return Server(
       endpoint: IPEndpoint(endpoint.target, port: served.targetPort),
-      gatewayAddress: own.contains(endpoint.target) ? nil : slice.gatewayAddress)
+      gatewayAddress: own.contains(endpoint.target) || slice.masqueraded.contains(endpoint.address)
+        ? nil : slice.gatewayAddress)
   }
 
   /// Returns the likely reason why other clusters cannot connect to a port that the host itself reaches.

@@ -9,6 +9,7 @@ internal import Peer
 internal import PeerIO
 internal import Replication
 internal import Slices
+internal import Standalone
 internal import Synchronization
 internal import Tunnel
 internal import TunnelIO
@@ -70,7 +71,10 @@ extension Examiner {
     let (port, isUDP) = (found.port?.port ?? 0, found.port?.transport == .udp)
     let rules = found.slice.access.rules(
       from: cluster, to: found.service.service, ports: found.service.ports)
-    if found.slice.access.mode != .off, rules.allSatisfy({ $0.source.group != nil }) {
+    let own = platform?.hostSlices?.first { $0.slice == found.slice.name }?.hostNamespace
+    if found.slice.access.mode != .off,
+      !rules.contains(where: { [nil, own].contains($0.source.group) })
+    {
       return [
         ProbeResult(
           "tcp", .skipped, "no access rule allows the host itself; run this in a workload")

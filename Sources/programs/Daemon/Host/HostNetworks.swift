@@ -29,6 +29,13 @@ enum HostNetworks {
   /// The addresses of all interfaces.
   static func own() -> Set<IPAddress> { Set(interfaces().values.flatMap(\.addresses)) }
 
+  /// Returns the addresses that the host's own programs can send from, without those of slices and of a link alone.
+  static func ofPrograms() -> Set<IPAddress> {
+    Set(
+      interfaces().filter { !$0.key.hasPrefix(GatewayDevice.namePrefix) }.flatMap(\.value.addresses)
+        .filter { IPPrefix("fe80::/10")?.contains($0) != true })
+  }
+
   /// Of all interfaces, without those of a link alone.
   static func addresses(_ family: IPAddress.Family) -> [IPAddress] {
     interfaces().values.flatMap(\.addresses).filter {

@@ -91,6 +91,8 @@ extension PeerHost {
     guard let slices = examiner.platform?.hostSlices?.filter({ $0.slice == known.slice.name })
     else { return out }
     out.sources = slices.flatMap(\.sources).map(\.description)
+    out.sourceRanges = slices.flatMap(\.sourceRanges).map(\.description)
+    out.hostNamespace = slices.first?.hostNamespace ?? ""
     out.hostEndpoints = Prober.localAddresses.intersection(
       slices.flatMap(\.endpoints).map(\.target)
     )

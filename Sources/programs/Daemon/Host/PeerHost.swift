@@ -22,6 +22,7 @@ internal import Wire
 public final class PeerHost: Service, Sendable {
   let configuration: DaemonConfiguration
   let store: ChangesetStore
+  let commanded: CommandedServices
   let key: SigningKey
   let logger: Logger
   let registry: MetricsRegistry
@@ -63,6 +64,7 @@ public final class PeerHost: Service, Sendable {
       atPath: configuration.dataDir, withIntermediateDirectories: true,
       attributes: [.posixPermissions: 0o700])
     store = try PeerStore.open(configuration, logger: logger)
+    commanded = try CommandedServices(store: store)
     key = try PeerIdentity.key(in: configuration.dataDir)
     phase = Mutex((.starting, "The peer is starting."))
   }
@@ -242,6 +244,7 @@ public final class PeerHost: Service, Sendable {
       return try await started(
         StandalonePlatform(
           configuration: configuration, identity: identity, engine: engine, store: store,
+          commanded: commanded,
           registry: registry, loop: group.next(), watchdog: watchdog, logger: logger))
     case .kubernetes:
       return try await started(

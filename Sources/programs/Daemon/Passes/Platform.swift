@@ -32,6 +32,8 @@ protocol Platform: Sendable {
   var nameServers: [IPEndpoint] { get }
   /// The slices as the peer's own host forwards them; `nil` if the host is not in the data path.
   var hostSlices: [HostSlice]? { get }
+  /// The content of the services file; empty outside of a host.
+  var fileServices: LocalServices { get }
   /// The traffic of this cluster's exports, one element for each gateway and service.
   var serviceBytes: [ServiceBytes] { get }
   /// The connections from this cluster to others.
@@ -76,6 +78,7 @@ extension Platform {
   var lostGateways: [String] { [] }
   var namingProblem: String? { nil }
   var inputProblems: [String] { [] }
+  var fileServices: LocalServices { LocalServices() }
   var home: (transport: APITransport, namespace: String)? { nil }
   var peerPods: PeerPods? { nil }
   func objects() async -> ClusterObjects? { nil }

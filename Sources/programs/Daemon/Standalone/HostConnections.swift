@@ -19,7 +19,8 @@ actor HostConnections {
   private var isLoading = false
   private var retryAt = Instant.zero
   private var sweeper: ConnectionSweeper
-  private var namespaces: (services: LocalServices, byAddress: [IPAddress: String])?
+  private var namespaces: (services: LocalServices, callers: HostCallers)?
+  private var slices: [HostSlice] = []
 
   init(_ book: ConnectionBook, dataDirectory: String) {
     self.book = book
@@ -28,6 +29,7 @@ actor HostConnections {
 
   /// Takes the slices whose packet rules are in force, and returns why connections could not be ended.
   func follow(_ slices: [HostSlice]) async -> String? {
+    if slices != self.slices { (self.slices, namespaces) = (slices, nil) }
     borders = slices.flatMap(\.borders)
     await load()
     watch?.follow(borders)
@@ -58,11 +60,11 @@ actor HostConnections {
   func report(in view: ClustersetView?, _ services: LocalServices) {
     guard let view, let counts = watch?.take(), !counts.isEmpty else { return }
     if namespaces?.services != services {
-      let pairs = services.addressesByNamespace().flatMap { name, all in all.map { ($0, name) } }
-      namespaces = (services, Dictionary(pairs) { min($0, $1) })
+      namespaces = (services, HostCallers(services, slices: slices))
     }
     book.record(counts, sentAt: SystemClock.now.wallMilliseconds, keepsFlows: true, in: view) {
-      ConnectionLedger.Caller(namespace: $0.source.flatMap { namespaces?.byAddress[$0] })
+      ConnectionLedger.Caller(
+        namespace: $0.source.flatMap { namespaces?.callers.namespace(of: $0) })
     }
   }
 

@@ -8,6 +8,8 @@ internal import Synchronization
 /// Carries out the controller's effects on a standalone host: sets up its gateways, routes and packet rules.
 final class HostExecutor: PassExecutor {
   private struct State {
+    var sources = HostServices()
+    /// Those in effect.
     var services = LocalServices()
     /// The host's network as the last pass saw it.
     var network = HostPlanner.Network()
@@ -41,10 +43,17 @@ final class HostExecutor: PassExecutor {
     self.logger = logger
   }
 
-  /// The content of the services file.
-  var services: LocalServices {
-    get { state.withLock { $0.services } }
-    set { state.withLock { $0.services = newValue } }
+  var sources: HostServices { state.withLock { $0.sources } }
+  /// The services and workloads in effect.
+  var services: LocalServices { state.withLock { $0.services } }
+
+  /// Changes what the next pass makes the services of.
+  func update(_ change: (inout HostServices) -> Void) {
+    state.withLock { state in
+      let old = state.sources
+      change(&state.sources)
+      if state.sources != old { state.services = state.sources.inEffect }
+    }
   }
 
   /// The packet rules of the last plan.
@@ -63,7 +72,11 @@ final class HostExecutor: PassExecutor {
 
   func prepare() -> [Controller.Input] {
     let network = Self.network()
-    state.withLock { $0.network = network }
+    let old = state.withLock { exchange(&$0.network, with: network) }
+    if old.addresses != network.addresses {
+      let own = HostNetworks.ofPrograms()
+      update { $0.own = own }
+    }
     return [.networks(LocalNetworks(addresses: network.addresses, attached: network.attached))]
   }
 

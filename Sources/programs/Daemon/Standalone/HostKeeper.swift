@@ -209,10 +209,11 @@ actor HostKeeper {
     let guests = needs.guests.filter { !routers.contains($0.family) }
     let found = try HostKernel.switches(for: guests.filter { known[$0] == nil })
     for guest in guests { guestSwitches[guest] = known[guest] ?? found[guest] ?? [] }
-    return Set(guestSwitches.values.joined())
+    let ranges = needs.guestRanges.filter { !routers.contains($0.network.family) }
+    return Set(guestSwitches.values.joined()).union(try HostKernel.switches(into: Array(ranges)))
       .filter { item in
         let name = item.link.flatMap { names[$0] } ?? ""
-        return GuardTable.canName(name) && !name.hasPrefix(GatewayDevice.namePrefix)
+        return GuardTable.canName(name) && name != "lo" && !name.hasPrefix(GatewayDevice.namePrefix)
       }
   }
 

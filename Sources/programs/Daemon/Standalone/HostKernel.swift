@@ -73,6 +73,18 @@ enum HostKernel {
     return out
   }
 
+  /// Returns the switches of the devices that lead into these prefixes: by a narrower route, or by one that covers them.
+  static func switches(into ranges: [IPPrefix]) throws(SystemError) -> Set<Forwarding.Switch> {
+    var out = Set(try switches(for: ranges.map { $0.address(at: 2) ?? $0.network }).values.joined())
+    for family in families where ranges.contains(where: { $0.network.family == family }) {
+      let replies = try NetlinkSocket().request(RouteRequests.routes(family), "cannot list routes")
+      for case .route(let route) in replies where !route.isLocal && ranges.hold(route.destination) {
+        out.insert(Forwarding.Switch(family, link: route.index))
+      }
+    }
+    return out
+  }
+
   static func write(_ writes: [Forwarding.Write]) throws(SystemError) {
     var failure: SystemError?
     // All of them: later ones put back what earlier ones have changed.

@@ -33,6 +33,8 @@ final class StandalonePlatform: Platform {
   private let host: HostKeeper
   private let rules: PacketRules
   private let executor: HostExecutor
+  private let commanded: CommandedServices
+  private let names: EndpointResolver
   private let state = Mutex(State())
   private let watchdog: Watchdog
   /// Reads the services file. A large file or a slow disk delays nothing else.
@@ -57,13 +59,16 @@ final class StandalonePlatform: Platform {
 
   init(
     configuration: DaemonConfiguration, identity: PeerIdentity, engine: PeerEngine,
-    store: ChangesetStore, registry: MetricsRegistry, loop: any EventLoop, watchdog: Watchdog,
+    store: ChangesetStore, commanded: CommandedServices, registry: MetricsRegistry,
+    loop: any EventLoop, watchdog: Watchdog,
     logger: Logger
   ) {
     self.watchdog = watchdog
     self.configuration = configuration
     self.engine = engine
     self.store = store
+    self.commanded = commanded
+    names = EndpointResolver(store: store, logger: logger)
     self.registry = registry
     self.loop = loop
     self.logger = logger
@@ -96,6 +101,7 @@ final class StandalonePlatform: Platform {
       // A pass without the services would withdraw them.
       return state.withLock { $0.isStopped = true }
     }
+    followCommandsAndNames()
     try await dns.start(configuration.standalone.dnsListen, zones: engine.identity.genesis.zones)
     engine.publish(networks: HostNetworks.networks())
     gateways.open { [passes] in passes.wake(for: $0) }
@@ -124,6 +130,8 @@ final class StandalonePlatform: Platform {
       state.isStopped = true
       for timer in state.timers { timer.cancel() }
     }
+    commanded.observe(nil)
+    names.observe(nil)
     await passes.stop()
     await executor.prober.stop()
     await executor.connections.stop()
@@ -143,6 +151,7 @@ final class StandalonePlatform: Platform {
     state.withLock { ($0.fileProblems + $0.fileWarnings).map(\.description) }
   }
   var nameServers: [IPEndpoint] { configuration.standalone.dnsListen }
+  var fileServices: LocalServices { executor.sources.file }
   var hostSlices: [HostSlice]? { executor.rules }
   var serviceBytes: [ServiceBytes] {
     gateways.statuses.flatMap { $0.exported(by: engine.identity.cluster) }
@@ -155,6 +164,7 @@ final class StandalonePlatform: Platform {
       nameServers: nameServers, showsNamesToAll: configuration.standalone.dnsClients == "all")
     var diagnosis = await host.examine(isThorough: isThorough)
     diagnosis.fileProblems = state.withLock { $0.fileProblems }.map(\.description)
+    diagnosis.closedEndpoints += executor.sources.emptyNames(errors: names.errors)
     diagnosis.failedChecks = executor.prober.failedChecks
     diagnosis.countingProblem = await executor.connections.problem
     diagnosis.probeProblem = executor.prober.problem
@@ -164,7 +174,13 @@ final class StandalonePlatform: Platform {
   func access() async -> (counts: AccessCounts, callers: Callers) {
     let listing = try? await JSON(
       parsing: Array(CommandRunner.run("nft", AccessCounts.listing).utf8), limits: .page)
-    return (AccessCounts(listing: listing ?? .null), executor.services.callers)
+    let (counts, services) = (AccessCounts(listing: listing ?? .null), executor.services)
+    let known = HostCallers(services, slices: executor.rules)
+    var callers = services.callers
+    for flow in counts.flows where callers[flow.source] == nil {
+      callers[flow.source] = known.namespace(of: flow.source).map { [$0] }
+    }
+    return (counts, callers)
   }
 
   func collectConnections() async { await executor.connections.report(in: view, executor.services) }
@@ -180,7 +196,8 @@ final class StandalonePlatform: Platform {
     guard let file = state.withLock({ $0.file }) else { return true }
     let (ends, end) = AsyncStream<Bool>.makeStream()
     reader.async {
-      self.executor.services = file.remembered(in: self.store)
+      let remembered = file.remembered(in: self.store)
+      self.executor.update { $0.file = remembered }
       _ = self.readServices()
       end.yield(true)
     }
@@ -192,12 +209,25 @@ final class StandalonePlatform: Platform {
     }
   }
 
+  /// Gives the executor the stored results of both at once, and later their changes.
+  private func followCommandsAndNames() {
+    names.observe { [executor, passes] answers in
+      executor.update { $0.answers = answers }
+      passes.wake()
+    }
+    commanded.observe { [executor, names, passes] services in
+      executor.update { $0.commanded = services }
+      names.want(executor.sources.names)
+      passes.wake()
+    }
+  }
+
   /// Runs on `reader`, and holds no lock while it reads.
   ///
   /// - Returns: whether the file has new content.
   private func readServices() -> Bool {
     guard var file = state.withLock({ $0.file }) else { return false }
-    let old = executor.services
+    let old = executor.sources.file
     let work = watchdog.begin("reading the services file")
     defer { watchdog.end(work) }
     let read = Result { () throws(LocatedError) in try file.readIfChanged(keeping: old) }
@@ -224,12 +254,15 @@ final class StandalonePlatform: Platform {
   private func followServices() {
     while let file = state.withLock({ $0.isStopped ? nil : $0.file }) {
       file.waitForNextLook()
-      if readServices() { passes.wake() }
+      guard readServices() else { continue }
+      names.want(executor.sources.names)
+      passes.wake()
     }
   }
 
   private func poll() {
     gateways.poll()
+    names.refresh()
     Task { await host.look() }
   }
 
@@ -248,7 +281,7 @@ final class StandalonePlatform: Platform {
   }
 
   private func keep(_ content: ServicesFile.Content) {
-    executor.services = content.services
+    executor.update { $0.file = content.services }
     state.withLock {
       $0.fileProblems = content.problems
       $0.fileWarnings = Array(content.warnings.prefix(HostExecutor.logLimit))
@@ -261,8 +294,9 @@ final class StandalonePlatform: Platform {
         "invalid entry in the services file; keeping its last valid state",
         metadata: ["error": "\(problem)"])
     }
-    do throws(StorageError) {
+    do {
       try store.setValue(content.text, for: ServicesFile.storeName)
+      try commanded.apply(.yield, file: content.services)
     } catch {
       logger.error("cannot save the services for a restart", metadata: ["error": "\(error)"])
     }

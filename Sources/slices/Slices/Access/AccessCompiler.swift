@@ -1,4 +1,4 @@
-internal import Base
+public import Base
 
 /// Turns a slice's access rules into the filters of one cluster's nodes.
 public struct AccessCompiler: Equatable, Sendable {
@@ -78,25 +78,51 @@ public struct AccessCompiler: Equatable, Sendable {
     }
   }
 
+  /// Returns true if one of the offers opens a port that `own` lacks. An offer without ports opens all.
+  private static func exceed(_ offers: Set<[ServicePort]>, _ own: [ServicePort]) -> Bool {
+    offers.count > 1
+      && offers.contains { offer in
+        offer.isEmpty
+          || offer.contains { port in
+            !own.contains { $0.transport == port.transport && $0.targetPort == port.targetPort }
+          }
+      }
+  }
+
   /// Gives a filter of the same rules the destinations that its callers have now.
   public func updateOutbound(of filter: inout AccessFilter) {
     filter.outbound = OutboundRules.part(of: outbound, for: filter.callingGroups)
   }
 
   /// Returns the filter of a node with these callers and these exported endpoints.
-  public func filter(callers: Callers, endpoints: [ExportedEndpoint]) -> AccessFilter {
+  ///
+  /// - Parameter ranges: further callers, keyed by namespace.
+  public func filter(
+    callers: Callers, ranges: [String: [IPPrefix]] = [:], endpoints: [ExportedEndpoint]
+  ) -> AccessFilter {
     var out = AccessFilter(isEnforced: isEnforced, ending: ending)
     for (address, names) in callers.sorted(by: { $0.key < $1.key }) {
       for name in rules.groups.intersection(names).union([AccessFilter.everyone]) {
         out.groups[name, default: []].append(address)
       }
     }
+    for (namespace, prefixes) in ranges.sorted(by: { $0.key < $1.key }) where !prefixes.isEmpty {
+      for name in rules.groups.intersection([namespace]).union([AccessFilter.everyone]) {
+        out.groups[name, default: []] += []
+        out.ranges[name, default: []] += prefixes
+      }
+    }
     updateOutbound(of: &out)
     var table = DestinationTable(incoming) {
       Permit(rule: $0.name, blocks: $0.source.cluster.flatMap { blocks[$0] } ?? [])
     }
+    // Packet rules open ports by real address, which several services can have.
+    var offers: [IPAddress: Set<[ServicePort]>] = [:]
+    for endpoint in endpoints { offers[endpoint.target, default: []].insert(endpoint.ports) }
     for endpoint in endpoints {
-      _ = table.add(endpoint.address, of: endpoint.service, endpoint.ports, limit: .max)
+      _ = table.add(
+        endpoint.address, of: endpoint.service, endpoint.ports,
+        sharesTarget: Self.exceed(offers[endpoint.target] ?? [], endpoint.ports), limit: .max)
     }
     out.inbound = table.destinations
     out.gateways = gateways.sorted()

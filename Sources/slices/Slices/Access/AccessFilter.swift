@@ -26,6 +26,8 @@ public struct AccessFilter: Hashable, Sendable {
   public internal(set) var ending: String?
   /// The addresses of callers by group; `everyone` has all that the peer knows.
   var groups: [String: [IPAddress]] = [:]
+  /// Further callers of these groups, on a standalone host. The prefixes of a group do not overlap.
+  var ranges: [String: [IPPrefix]] = [:]
   public var outbound: [Destination] = []
   var inbound: [Destination] = []
   /// The gateways of other clusters, which `starling verify` contacts from a standalone host.
@@ -57,6 +59,7 @@ extension AccessFilter {
       "ending": ending.map(JSON.string),
       "enforced": .bool(isEnforced), "groups": .object(groups.mapValues { .descriptions($0) }),
       "outbound": .array(outbound.map(\.json)), "inbound": .array(inbound.map(\.json)),
+      "ranges": ranges.isEmpty ? nil : .object(ranges.mapValues { .descriptions($0) }),
       "pods": .texts(pods.mapValues(\.description)),
     ])
   }
@@ -72,6 +75,9 @@ extension AccessFilter {
       })
     {
       groups[member.name] = member.value.addresses
+      ranges[member.name] = json.at("ranges", member.name)?.array?.compactMap {
+        IPPrefix($0.string ?? "")
+      }
     }
     outbound = (json["outbound"]?.array ?? []).map(Destination.init)
     inbound = (json["inbound"]?.array ?? []).map(Destination.init)

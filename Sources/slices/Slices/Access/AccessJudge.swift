@@ -23,10 +23,11 @@ public struct AccessJudge: Sendable {
   private let outbound: Table
   private let inbound: Table
   private let groups: [String: Set<IPAddress>]
+  private let ranges: [String: [IPPrefix]]
   private let gateways: Set<IPAddress>
 
   public init(_ filter: AccessFilter) {
-    isEnforced = filter.isEnforced
+    (isEnforced, ranges) = (filter.isEnforced, filter.ranges)
     (outbound, inbound) = (Table(filter.outbound), Table(filter.inbound))
     (groups, gateways) = (filter.groups.mapValues(Set.init), Set(filter.gateways))
   }
@@ -42,7 +43,9 @@ public struct AccessJudge: Sendable {
     let port = PolicyPort(port: Int(destination.port), transport: transport)
     func allows(_ permit: AccessFilter.Permit) -> Bool {
       (permit.port ?? port) == port && (permit.blocks.isEmpty || permit.blocks.hold(source))
-        && permit.group.map { groups[$0]?.contains(source) == true } != false
+        && permit.group.map {
+          groups[$0]?.contains(source) == true || ranges[$0]?.hold(source) == true
+        } != false
     }
     let listed = table.places[destination.address].flatMap { table.lists[$0].first(where: allows) }
     return (listed ?? table.open.first(where: allows))?.rule

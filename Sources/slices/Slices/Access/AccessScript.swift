@@ -21,6 +21,8 @@ public struct AccessScript: Hashable, Sendable {
   private let place: Place
   private var objects: Set<String> = []
   private var sets: [String: [IPAddress]] = [:]
+  /// The elements of the sets of prefixes.
+  private var ranges: [String: [IPPrefix]] = [:]
   private var chains: [String: [String]] = [:]
   /// The destinations, keyed by the chain that decides.
   private var jumps: [String: [Jump]] = [:]
@@ -48,7 +50,13 @@ public struct AccessScript: Hashable, Sendable {
       objects.insert("set inet \(Self.table) \(part.set(group)) { type \(part.type); }")
       let own = (filter.groups[group] ?? []).filter { $0.family == part.family }
       sets[part.set(group)] = zip(own, own.dropFirst()).allSatisfy(<) ? own : Set(own).sorted()
+      let prefixes = (filter.ranges[group] ?? []).filter { $0.network.family == family }
+      guard !prefixes.isEmpty else { continue }
+      objects.insert(
+        "set inet \(Self.table) \(part.ranges(group)) { type \(part.type); flags interval; }")
+      ranges[part.ranges(group)] = prefixes
     }
+    let unknown = setNames(of: AccessFilter.everyone, part).map { "\(part.ip) saddr != @\($0)" }
     let leaving = "oifname \"\(device)\" \(part.ip) daddr != \(block)"
     let arriving = "iifname \"\(device)\" \(part.ip) saddr != \(block)"
     let (outbound, inbound) = (
@@ -58,7 +66,7 @@ public struct AccessScript: Hashable, Sendable {
       // A gateway passes on the answers to its siblings' calls.
       "\(arriving)\(place == .gateway ? " ct status dnat" : "") goto \(inbound)",
       // A Pod may start before the peer knows it. Its next attempt then succeeds.
-      "\(leaving) \(part.ip) saddr != @\(part.set(AccessFilter.everyone)) \(filter.isEnforced ? "drop" : "accept")",
+      "\(leaving) \(unknown.joined(separator: " ")) \(filter.isEnforced ? "drop" : "accept")",
       "\(leaving) goto \(outbound)",
     ]
     if part.ends {
@@ -94,6 +102,13 @@ public struct AccessScript: Hashable, Sendable {
         ? "\(group.prefix { $0 != "/" })/_\(String(StableHash.of(group), radix: 16))" : group
       return "callers/\(slice)/\(ip)/\(name)"
     }
+
+    func ranges(_ namespace: String) -> String { "ranges/\(slice)/\(ip)/\(namespace)" }
+  }
+
+  /// Returns the sets that have the callers of a group.
+  private func setNames(of group: String, _ part: Part) -> [String] {
+    [part.set(group), part.ranges(group)].filter { sets[$0] != nil || ranges[$0] != nil }
   }
 
   /// - Returns: the name of the chain that decides.
@@ -107,8 +122,8 @@ public struct AccessScript: Hashable, Sendable {
     let port = isTranslated ? "th dport" : "ct original proto-dst"
     var (listed, rules) = ([Jump](), [String]())
     for (index, destination) in merged(destinations).enumerated() {
-      let lines = destination.permits.compactMap { permit in
-        match(permit, part, port).map { "\($0)\(counter("\(prefix)/\(permit.rule)")) accept" }
+      let lines = destination.permits.flatMap { permit in
+        matches(permit, part, port).map { "\($0)\(counter("\(prefix)/\(permit.rule)")) accept" }
       }
       guard let addresses = destination.addresses else {
         rules += lines
@@ -180,22 +195,19 @@ public struct AccessScript: Hashable, Sendable {
   }
 
   /// - Parameter dialled: the expression for the port that the caller dialled in the slice.
-  private func match(_ permit: AccessFilter.Permit, _ part: Part, _ dialled: String) -> String? {
+  private func matches(_ permit: AccessFilter.Permit, _ part: Part, _ dialled: String) -> [String] {
     var out = ""
-    if let group = permit.group {
-      guard sets[part.set(group)] != nil else { return nil }
-      out += "\(part.ip) saddr @\(part.set(group)) "
-    }
     if !permit.blocks.isEmpty {
       let blocks = permit.blocks.filter { $0.network.family == part.family }
-      guard !blocks.isEmpty else { return nil }
+      guard !blocks.isEmpty else { return [] }
       out += "\(part.ip) saddr \(blocks.nftRanges) "
     }
     if let port = permit.port {
       out +=
         "meta l4proto \(port.transport.rawValue.lowercased()) \(dialled) \(port.port) "
     }
-    return out
+    guard let group = permit.group else { return [out] }
+    return setNames(of: group, part).map { "\(part.ip) saddr @\($0) \(out)" }
   }
 
   private mutating func counter(_ name: String) -> String {
@@ -213,6 +225,10 @@ public struct AccessScript: Hashable, Sendable {
     for (name, addresses) in sets.sorted(by: { $0.key < $1.key }) {
       lines.append("flush set \(table) \(name)")
       lines += Self.edit("add", name, addresses.map(\.description))
+    }
+    for (name, prefixes) in ranges.sorted(by: { $0.key < $1.key }) {
+      lines.append("flush set \(table) \(name)")
+      lines += Self.edit("add", name, prefixes.map(\.description))
     }
     lines.append("table \(table) {")
     for (name, rules) in chains.sorted(by: { $0.key > $1.key }) {
@@ -234,7 +250,7 @@ public struct AccessScript: Hashable, Sendable {
   /// Returns the input for `nft -f -` while the kernel has `old`; empty if nothing differs. If only addresses differ, it
   /// names only those.
   public func text(after old: AccessScript) -> String {
-    guard objects == old.objects, chains == old.chains else { return text }
+    guard objects == old.objects, chains == old.chains, ranges == old.ranges else { return text }
     var lines: [String] = []
     for (name, addresses) in sets.sorted(by: { $0.key < $1.key }) {
       let before = old.sets[name] ?? []

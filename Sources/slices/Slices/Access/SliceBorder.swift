@@ -7,6 +7,8 @@ public struct SliceBorder: Hashable, Sendable {
   public var blocks: [IPPrefix]
   /// The addresses that may enter the slice here.
   public var members: [IPAddress]
+  /// The prefixes that may do so too.
+  public var memberRanges: [IPPrefix] = []
   public var filter: AccessFilter?
   /// The Pods, as `namespace/name`, of the members whose addresses a peer does not know.
   public var pods: [IPAddress: String] = [:]

@@ -126,6 +126,9 @@ public struct ServiceName: Hashable, Comparable, Sendable, CustomStringConvertib
 
   /// `namespace/name`.
   public var description: String { "\(namespace)/\(name)" }
+
+  /// The DNS name of KEP-1645.
+  public var clustersetName: String { "\(name).\(namespace).svc.\(NameRules.clustersetZone)" }
 }
 
 extension SlicePath {

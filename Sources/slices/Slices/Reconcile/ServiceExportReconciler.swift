@@ -171,6 +171,16 @@ public enum ServiceExportReconciler {
             + "(options ranges.pods, ranges.nodes)")
         continue
       }
+      if endpoint.address.isLoopback, hasEveryPort || endpoint.address.family == .v6 {
+        // Linux routes no packet of another link to ::1. IPv4 has `route_localnet` for that (ip-sysctl.rst).
+        plan.refuse(
+          service,
+          "\(endpoint.address) is left out: "
+            + (hasEveryPort
+              ? "a service on loopback has to list its ports"
+              : "let the server listen on 127.0.0.1, and export that"))
+        continue
+      }
       let family = endpoint.address.family
       if !isReal, let cidr = slice.network?.cidr,
         slice.network?.address(cidr.network, in: family) == nil
