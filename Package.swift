@@ -87,7 +87,7 @@ let folders: [String: Set<String>] = [
   "kubernetes": ["Feeds", "Kubernetes", "KubernetesIO", "Operator"],
   "diagnosis": ["Diagnosis", "DiagnosisIO"],
   "admin": [
-    "Admin", "Inspection", "Installer", "InstallerIO", "Manifests",
+    "Admin", "Everyday", "Inspection", "Installer", "InstallerIO", "Manifests",
     "Migration",
   ],
   "programs": ["Daemon", "starling", "starling-cni", "starling-node"],
@@ -347,6 +347,14 @@ let package = Package(
         "KubernetesIO", "Manifests", "Operator", "Replication", "Slices", "Wire",
       ], []),
 
+    // The commands that do a whole job without a file: set a host up, create a slice, export, spread.
+    adapter(
+      "Everyday",
+      [
+        "Admin", "API", "Base", "Diagnosis", "DiagnosisIO", "Host", "Installer", "InstallerIO",
+        "Kubernetes", "Planning", "POSIX", "Replication", "Slices", "Sockets",
+      ], []),
+
     // The commands that examine a running ClusterSet, and the dashboard.
     .target(
       name: "Inspection",
@@ -362,12 +370,9 @@ let package = Package(
     .executableTarget(
       name: "starling",
       dependencies: [
-        "Admin", "API", "Base", "CLinux", "Daemon", "Inspection", "Feeds", "Host", "Identity",
-        "Installer",
-        "InstallerIO", "Nodes", "Operator", "PeerIO", "POSIX", "Replication", "Slices", "Sockets",
-        "Tunnel",
-        "TunnelIO",
-        "Wire",
+        "Admin", "API", "Base", "CLinux", "Daemon", "Everyday", "Feeds", "Host", "Identity",
+        "Inspection", "Installer", "InstallerIO", "Nodes", "Operator", "PeerIO", "Planning",
+        "POSIX", "Replication", "Slices", "Sockets", "Tunnel", "TunnelIO", "Wire",
         .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "Logging", package: "swift-log"),
         .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
@@ -427,8 +432,8 @@ let package = Package(
     tests(
       "Slices",
       [
-        "Base", "Controller", "Diagnosis", "Migration", "Operator", "Planning", "Replication",
-        "Standalone", "Tunnel",
+        "Base", "Controller", "Diagnosis", "Migration", "Naming", "Operator", "Planning",
+        "Replication", "Standalone", "Tunnel",
       ]),
     tests("Naming", ["Base", "Slices"]),
     tests(

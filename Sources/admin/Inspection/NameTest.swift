@@ -4,40 +4,67 @@ internal import Base
 internal import Diagnosis
 internal import DiagnosisIO
 internal import Kubernetes
+internal import Slices
 
 /// `starling explain`: the peer explains the configuration, and packets test it.
 package struct NameTest {
   private let session: AdminSession
-  private let subject: String
+  private var query: ExplainQuery
   /// An address, or a Pod as `namespace/name`.
   private let origin: String?
 
-  package init(_ session: AdminSession, subject: String, from origin: String?) {
-    (self.session, self.subject, self.origin) = (session, subject, origin)
+  package init(_ session: AdminSession, _ query: ExplainQuery, from origin: String?) {
+    (self.session, self.query, self.origin) = (session, query, origin)
   }
 
-  private var name: String { subject.hasPrefix("name/") ? String(subject.dropFirst(5)) : subject }
+  private var name: String { query.name ?? "" }
 
   package func run(_ format: OutputFormat) async throws -> ExitStatus {
-    let isName = !name.contains("/")
+    let isName = query.name != nil
     guard isName || origin == nil else {
       throw AdminError.usage("--from needs the name of a service")
     }
     let answer = try await session.withPeer { client -> APIExplanation in
-      let known = try await client.get(ExplainQuery.target(subject), as: APIExplanation.self)
-      var (steps, proof): ([APIExplainStep], String?) = (known.steps, nil)
-      guard isName else { return known }
-      if let target = known.target, known.verdict != .failed {
-        proof = try await test(target, &steps, client)
-      }
-      if steps.contains(where: { $0.outcome == .failed }) {
-        steps += await causes(known.target, client)
-      }
-      return APIExplanation(subject: known.subject, steps: steps, proof: proof)
+      var resolved = self
+      try await resolved.query.resolve(with: client)
+      return try await resolved.explanation(client)
     }
     try session.print(answer, format, text: { Reports.explanation(answer, style: session.output) })
     return answer.verdict == .failed
       ? .failed : answer.verdict == .degraded && isName ? .warnings : .ok
+  }
+
+  private func explanation(_ client: PeerClient) async throws -> APIExplanation {
+    let known = try await client.get(query.target, as: APIExplanation.self)
+    var (steps, proof): ([APIExplainStep], String?) = (known.steps, nil)
+    guard query.name != nil else { return known }
+    if var target = known.target, known.verdict != .failed {
+      target.port = query.port ?? target.port
+      proof = try await test(target, &steps, client)
+      if origin == nil, let namespace = target.hostNamespace {
+        steps.append(Self.step(forHostIn: namespace, of: target.slice, hasReached: proof != nil))
+      }
+    }
+    if steps.contains(where: { $0.outcome == .failed }) {
+      steps += await causes(known.target, client)
+    }
+    return APIExplanation(subject: known.subject, steps: steps, proof: proof)
+  }
+
+  /// A host without a namespace can call what is open to all, so the lack is only a note while a request passes.
+  private static func step(forHostIn namespace: String, of slice: String, hasReached: Bool)
+    -> APIExplainStep
+  {
+    let title = "the host's own programs have a namespace"
+    guard namespace.isEmpty else {
+      return APIExplainStep(title: title, outcome: .ok, detail: namespace)
+    }
+    let lack = "they have none in slice \(slice), so no access rule for a namespace admits them"
+    let cure = "starling setup --namespace NAME"
+    return hasReached
+      ? APIExplainStep(
+        title: title, outcome: .ok, detail: "note: \(lack); `\(cure)` gives them one")
+      : APIExplainStep(title: title, outcome: .warning, detail: lack, fix: cure)
   }
 
   /// Sends packets from the best place available, and returns what came back.
@@ -52,21 +79,25 @@ package struct NameTest {
     let (place, results): (String, [ProbeResult])
     var cure = ResolverSetup.generalCure
     if let sources = target.sources?.compactMap({ IPAddress($0) }) {
+      let own = sources.filter(Prober.localAddresses.contains)
       let source =
         origin == nil
-        ? sources.first(where: Prober.localAddresses.contains) : origin.flatMap { IPAddress($0) }
+        ? own.first { !$0.isLoopback } ?? own.first : origin.flatMap { IPAddress($0) }
       guard origin == nil || source != nil else {
         throw AdminError.usage("--from needs an IP address in a standalone cluster")
       }
       if let source {
+        let isListed =
+          sources.contains(source)
+          || (target.sourceRanges ?? []).compactMap { IPPrefix($0) }.hold(source)
         add(
-          sources.contains(source) ? .ok : .failed, "\(source) may enter slice \(target.slice)",
-          sources.contains(source) ? "yes" : "it is not a workload of a namespace of the slice",
+          isListed ? .ok : .failed, "\(source) may enter slice \(target.slice)",
+          isListed ? "yes" : "it is not a workload of a namespace of the slice",
           "List it under `workloads` in the services file.")
       }
       if let source, Prober.localAddresses.contains(source) {
         // Without --from the kernel chooses the source, as it does for an application.
-        let own =
+        let answers =
           origin == nil
           ? await Prober().requestAsPrograms(name, port: target.port, isUDP: target.isUDP)
           : await Prober(from: source).request(name, port: target.port, isUDP: target.isUDP)
@@ -74,7 +105,7 @@ package struct NameTest {
           where: Prober.localAddresses.contains)
         // A host that serves does not have to be a client too.
         if origin == nil, isExporter,
-          let lookup = own.first(where: { Self.isLookup($0) && $0.outcome == .failed })
+          let lookup = answers.first(where: { Self.isLookup($0) && $0.outcome == .failed })
         {
           add(
             .ok, "this host exports to the slice",
@@ -82,7 +113,7 @@ package struct NameTest {
               + "need; see docs/guides/resolvers.md, and test a client with --from", "")
           (place, results) = ("the peer's host", try await probeFromPeer(client))
         } else {
-          (place, results) = (origin ?? "this host", own)
+          (place, results) = (origin ?? "this host", answers)
           cure = SystemResolver.setup.cure
         }
       } else {

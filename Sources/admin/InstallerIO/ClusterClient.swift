@@ -1,5 +1,5 @@
 package import Admin
-internal import Base
+package import Base
 internal import Foundation
 internal import Installer
 package import Kubernetes
@@ -75,7 +75,7 @@ package struct ClusterClient: Sendable {
   }
 
   /// Sends a merge patch. An object that is gone is accepted.
-  func patch(_ id: ObjectID, _ patch: JSON) async throws {
+  package func patch(_ id: ObjectID, _ patch: JSON) async throws {
     let response = try await send(.mergePatch(id, patch), "edit \(id)")
     guard response.isSuccess || response.status == 404 else {
       throw failure(response.failure, "edit \(id)")

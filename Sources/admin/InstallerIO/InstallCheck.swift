@@ -203,7 +203,7 @@ struct InstallCheck: Sendable {
   private func explanation(_ names: [String], at site: Site) async -> TerminalText {
     let answer = try? await session.withPeer(at: site.address) { client in
       try await client.get(
-        ExplainQuery.target(CheckObjects.name(of: names.first ?? "")), as: APIExplanation.self)
+        ExplainQuery(CheckObjects.name(of: names.first ?? "")).target, as: APIExplanation.self)
     }
     return answer.map { Reports.explanation($0, style: session.errors) } ?? ""
   }

@@ -15,7 +15,9 @@ import ArgumentParser
 
   private static func runCommand() async {
     do {
-      var command = try Starling.parseAsRoot()
+      let arguments = Habits.rewritten(Array(CommandLine.arguments.dropFirst()))
+      if let unknown = Habits.unknownCommand(in: arguments) { throw unknown }
+      var command = try Starling.parseAsRoot(arguments)
       if var asynchronous = command as? any AsyncParsableCommand {
         try await asynchronous.run()
       } else {

@@ -6,20 +6,31 @@ import Host
 struct Starling: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "starling",
-    abstract: "Connect Kubernetes clusters by slices, with no management cluster.",
+    abstract: "Join Kubernetes clusters and hosts, without a management cluster.",
     discussion: """
-      The command signs each change with your key and sends it to any one peer. From there it \
+      Connect Kubernetes clusters, by their contexts in your kubeconfig:
+        starling install --context eu --context us
+        starling export shop/web --context eu --context us  # Pods call web.shop
+
+      Connect hosts, as root. On the first one, eu-1:
+        starling setup                                # starts this host's peer
+        starling init --name prod && starling admit eu-1
+        starling token create --cluster us-1          # prints a TOKEN for us-1
+        starling slice create blue
+        starling export shop/web --port 8080
+
+      On the second one, us-1:
+        starling setup --namespace shop --resolver
+        starling join TOKEN
+        curl http://web.shop.svc.slice.local:8080/
+
+      Look at it, and find a fault:
+        starling get services
+        starling doctor
+        starling explain shop/web
+
+      The command signs each change of a slice with your key and sends it to any one peer. From there it \
       spreads to all clusters.
-
-      In Kubernetes, from nothing to connected clusters:
-        starling install --context eu --context us            # contexts of your kubeconfig
-
-      A first ClusterSet without it:
-        starling init --name prod
-        starling admit eu-1                                   # the first peer, on its machine
-        starling token create --cluster us-1 > us-1.token     # for each further cluster
-        starling join @us-1.token                             # on the machine of us-1's peer
-        starling apply -f blue.yaml --wait
 
       The peer and the key come from --context or --peer, and --key, else STARLING_PEER and STARLING_KEY, \
       else the context file (--config, STARLING_CONFIG, ~/.config/starling/config.yaml; see `starling \
@@ -37,8 +48,15 @@ struct Starling: AsyncParsableCommand {
     version: StarlingVersion.current,
     groupedSubcommands: [
       CommandGroup(
+        name: "Everyday",
+        subcommands: [
+          Install.self, Setup.self, Slice.self, Export.self, Unexport.self, SpreadCommand.self,
+          Get.self, Doctor.self,
+          Explain.self,
+        ]),
+      CommandGroup(
         name: "Kubernetes",
-        subcommands: [Install.self, Upgrade.self, Repair.self, Uninstall.self, StandbyDNS.self]),
+        subcommands: [Upgrade.self, Repair.self, Uninstall.self, StandbyDNS.self]),
       CommandGroup(
         name: "Trust",
         subcommands: [
@@ -48,20 +66,20 @@ struct Starling: AsyncParsableCommand {
       CommandGroup(
         name: "Change",
         subcommands: [
-          Plan.self, Apply.self, Diff.self, Edit.self, Delete.self, Rollback.self, Slice.self,
+          Plan.self, Apply.self, Diff.self, Edit.self, Delete.self, Rollback.self,
           Drain.self, Undrain.self, Label.self, Import.self, Sign.self, Cosign.self, Push.self,
         ]),
       CommandGroup(
         name: "Look",
         subcommands: [
-          Get.self, Describe.self, Status.self, Members.self, Conflicts.self, Log.self, Top.self,
+          Describe.self, Status.self, Members.self, Conflicts.self, Log.self, Top.self,
           Flows.self, Access.self,
           Dashboard.self,
         ]),
       CommandGroup(
         name: "Diagnose",
         subcommands: [
-          Doctor.self, Explain.self, Verify.self, Benchmark.self, Gather.self, Probe.self,
+          Verify.self, Benchmark.self, Gather.self, Probe.self,
         ]),
       CommandGroup(
         name: "Run",

@@ -83,12 +83,12 @@ import Testing
 
   @Test func explainSubjects() throws {
     #expect(
-      try ExplainQuery.target("web.shop.svc.slice.local.")
+      try ExplainQuery("web.shop.svc.slice.local.").target
         == "/v1/explain?name=web.shop.svc.slice.local")
-    #expect(try ExplainQuery.target("slice/blue") == "/v1/explain?slice=blue")
-    #expect(try ExplainQuery.target("tunnel/blue/us-1") == "/v1/explain?tunnel=blue%2Fus-1")
-    for wrong in ["", "slice/", "a/b", "slice/a/b"] {
-      #expect(throws: AdminError.self) { try ExplainQuery.target(wrong) }
+    #expect(try ExplainQuery("slice/blue").target == "/v1/explain?slice=blue")
+    #expect(try ExplainQuery("tunnel/blue/us-1").target == "/v1/explain?tunnel=blue%2Fus-1")
+    for wrong in ["", "slice/", "a/b/c", "slice/a/b"] {
+      #expect(throws: AdminError.self) { try ExplainQuery(wrong).target }
     }
   }
 }

@@ -2,6 +2,7 @@ public import API
 internal import AsyncHTTPClient
 public import Base
 internal import FoundationEssentials
+internal import Glibc
 internal import Host
 internal import Identity
 internal import NIOCore
@@ -150,11 +151,7 @@ public struct PeerClient: Sendable {
     _ method: HTTPMethod, _ target: String, body: [UInt8] = [], mediaType: String? = nil,
     timeout: Duration? = nil
   ) async throws -> HTTPClientResponse {
-    if case .unix(let path) = address, !Files.exists(path) {
-      throw AdminError(
-        .unreachable, "no peer listens at \(address)",
-        fix: "Check that starlingd runs with that socket, or name another peer with --peer.")
-    }
+    if case .unix(let path) = address { try checkAccess(to: path) }
     var request = HTTPClientRequest(url: address.url(target, through: socket))
     request.method = method
     request.headers.add(name: "host", value: address.authority)
@@ -164,6 +161,23 @@ public struct PeerClient: Sendable {
     let response = try await execute(request, target, within: timeout ?? self.timeout)
     guard response.status.code >= 300 else { return response }
     throw try await problem(of: response)
+  }
+
+  /// A client needs the right to write to a socket, and to search its folders (unix(7)).
+  private func checkAccess(to socket: String) throws(AdminError) {
+    guard access(socket, W_OK) != 0 else { return }
+    if errno == EACCES {
+      throw AdminError(
+        .unreachable, "permission denied: \(socket)",
+        fix: "Use sudo, or name another peer with --peer.")
+    }
+    guard !Files.exists(socket) else { return }
+    throw AdminError(
+      .unreachable, "no peer listens at \(address)",
+      fix: address == .local
+        ? "`starling setup` starts this host's peer, and `journalctl -u starlingd` shows why it has ended. "
+          + "Name another peer with --context or --peer."
+        : "Check that starlingd runs with that socket, or name another peer with --peer.")
   }
 
   /// Sends the request. A key in ssh-agent signs here, once the connection has shown the peer's certificate.

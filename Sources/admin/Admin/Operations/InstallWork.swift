@@ -208,32 +208,17 @@ extension AdminSession {
     let known = Set(present?.members.map(\.cluster) ?? [])
     let missing = clusters.filter { !known.contains($0) }
     guard !missing.isEmpty else { return ChangePlan() }
+    let all = [SliceMember.everyNamespace]
+    if var manifest = present {
+      manifest.members += missing.map { SliceMember(cluster: $0, namespaces: all) }
+      return try SliceWork.plan(manifest, snapshot)
+    }
     var problem = AdminError(.failed, "no range of addresses is free for the slice \(slice)")
-    let ranges = sizes.map { "cidr: \($0.cidr)\n  maxClusters: \($0.maxClusters)" }
-    for range in present.map({ _ in [""] }) ?? ranges {
+    for size in sizes {
       do throws(AdminError) {
-        guard var manifest = present else {
-          let members = missing.map { "    - {cluster: \($0), namespaces: [\"*\"]}\n" }.joined()
-          let text = """
-            apiVersion: starling.dev/v1alpha1
-            kind: Slice
-            metadata: {name: \(slice)}
-            spec:
-              \(range)
-              dns: {ordinaryNames: true}
-              traffic: {followReplicas: true, frontDoor: true}
-              members:
-            \(members)
-            """
-          return try ChangePlan(
-            applying: try ManifestFile.parse(text, file: "slice \(slice)"), to: snapshot)
-        }
-        manifest.members += missing.map {
-          SliceMember(cluster: $0, namespaces: [SliceMember.everyNamespace])
-        }
-        let text = ManifestFile.text(manifest, base: nil)
-        return try ChangePlan(
-          applying: try ManifestFile.parse(text, file: "slice \(slice)"), to: snapshot)
+        let manifest = try SliceWork.new(
+          slice, cidr: size.cidr, maxClusters: size.maxClusters, clusters: missing, namespaces: all)
+        return try SliceWork.plan(manifest, snapshot)
       } catch {
         problem = error
       }

@@ -7,11 +7,20 @@ internal import Slices
 public struct Listing: Sendable {
   public enum Kind: String, CaseIterable, Hashable, Sendable {
     case slices, clusters, members, services, tunnels, spreads, grants, registers, conflicts
+    case tokens, host
+
+    /// The words that a user of kubectl or of other commands may try.
+    private static let synonyms: [String: Kind] = [
+      "svc": .services, "exports": .services, "imports": .services, "serviceexports": .services,
+      "serviceimports": .services, "peers": .members, "clusterpeers": .members,
+    ]
 
     /// `slice` and `slices` alike.
     public init?(loosely text: String) {
-      let text = text == "svc" ? "services" : text.lowercased()
-      guard let kind = Kind(rawValue: text) ?? Kind(rawValue: text + "s") else { return nil }
+      let forms = [text.lowercased(), text.lowercased() + "s"]
+      guard let kind = forms.compactMap({ Kind(rawValue: $0) ?? Self.synonyms[$0] }).first else {
+        return nil
+      }
       self = kind
     }
   }
@@ -58,6 +67,15 @@ public struct Listing: Sendable {
       try show(grants, Tables.grants(grants, now: now, names: KeyNames(answer.grants))) {
         "grant/\($0.id.short)"
       }
+    case .tokens:
+      let all = try await client.get("/v1/status", as: APIStatus.self).openTokens ?? []
+      let tokens = try filter(all, name, kind) { $0.grant.short }
+      try show(tokens, Reports.tokens(tokens, now: now, ifEmpty: "No open join tokens.")) {
+        "token/\($0.grant.short)"
+      }
+    case .host:
+      let commanded = try await client.host().commanded
+      try session.print(commanded, format.isStructured ? format : .yaml) { "" }
     case .registers: try await registers(name ?? prefix)
     case .conflicts:
       let conflicts = try await client.get("/v1/conflicts", as: [APIConflict].self)
@@ -76,7 +94,8 @@ public struct Listing: Sendable {
     _ all: [T], _ name: String?, _ kind: Kind, by key: (T) -> String
   ) throws(AdminError) -> [T] {
     guard let name else { return all }
-    let found = all.filter { key($0) == name || key($0).hasSuffix("/" + name) }
+    let full = kind == .services || kind == .spreads ? TypedName.namespaced(name) : nil
+    let found = all.filter { key($0) == full?.description ?? name || key($0).hasSuffix("/" + name) }
     guard found.isEmpty else { return found }
     let nearest = NameRules.nearest(to: name, among: all.map(key))
     throw AdminError(
@@ -173,38 +192,10 @@ public struct Listing: Sendable {
         let detail = try await client.get("/v1/grants/\(grant.id.hex)", as: APIGrantDetail.self)
         try session.print(detail, format) { Reports.grant(detail, style: style, now: now) }
       }
-    case .registers, .conflicts:
+    case .registers, .conflicts, .tokens, .host:
       throw AdminError.usage(
         "`describe` does not support \(kind.rawValue)",
         fix: "Use `starling get \(kind.rawValue) -o yaml`.")
-    }
-  }
-}
-
-/// The query that `explain` sends to the peer.
-public enum ExplainQuery {
-  /// `slice/blue`, `tunnel/us-1`, `tunnel/blue/us-1`, `spread/shop/web`, or a DNS name.
-  public static func target(_ subject: String) throws(AdminError) -> String {
-    let parts = subject.split(separator: "/", omittingEmptySubsequences: false)
-    guard !subject.isEmpty, parts.allSatisfy({ !$0.isEmpty }) else {
-      throw .usage("\"\(subject)\" is not a name, slice/NAME or tunnel/CLUSTER")
-    }
-    let rest = parts.dropFirst().joined(separator: "/")
-    switch (parts[0], parts.count) {
-    case (_, 1):
-      let name = subject.hasSuffix(".") ? String(subject.dropLast()) : subject
-      return "/v1/explain?name=\(PeerAddress.percentEncoded(name))"
-    case ("slice", 2): return "/v1/explain?slice=\(PeerAddress.percentEncoded(rest))"
-    case ("name", 2): return "/v1/explain?name=\(PeerAddress.percentEncoded(rest))"
-    case ("spread", 3): return "/v1/explain?spread=\(PeerAddress.percentEncoded(rest))"
-    case ("tunnel", 2), ("tunnel", 3):
-      return "/v1/explain?tunnel=\(PeerAddress.percentEncoded(rest))"
-    default:
-      throw .usage(
-        "\"\(subject)\" cannot be explained",
-        fix:
-          "Use a DNS name, slice/NAME, tunnel/CLUSTER, tunnel/SLICE/CLUSTER or spread/NAMESPACE/NAME."
-      )
     }
   }
 }

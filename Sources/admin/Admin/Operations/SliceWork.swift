@@ -1,4 +1,4 @@
-internal import Base
+package import Base
 internal import POSIX
 internal import Planning
 internal import Replication
@@ -42,6 +42,28 @@ public enum SliceWork {
     }
     let hint = NameRules.nearest(to: name, among: known).map { "; did you mean \($0)?" } ?? ""
     throw .usage("slice \"\(name)\" not found\(hint)", fix: "See `starling get slices`.")
+  }
+
+  /// Returns a new slice as `install` and `slice create` make it.
+  package static func new(
+    _ name: String, cidr: IPPrefix, maxClusters: Int, clusters: [String], namespaces: [String]
+  ) throws(AdminError) -> SliceManifest {
+    let members: [Value] = clusters.map {
+      ["cluster": .string($0), "namespaces": .list(namespaces.map(Value.string))]
+    }
+    let spec: Value = [
+      "cidr": .string("\(cidr)"), "maxClusters": .integer(Int64(maxClusters)),
+      "members": .list(members), "dns": ["ordinaryNames": true],
+      "traffic": ["followReplicas": true, "frontDoor": true],
+    ]
+    do throws(ManifestError) {
+      return try SliceManifest([
+        "apiVersion": .string(Manifest.apiVersion), "kind": .string(SliceManifest.kind),
+        "metadata": ["name": .string(name)], "spec": spec,
+      ])
+    } catch {
+      throw .usage("\(lines: error.description)", fix: "Nothing was sent.")
+    }
   }
 
   public static func join(
@@ -103,7 +125,7 @@ public enum SliceWork {
   }
 
   /// Through the document, so that the same rules are checked as of a manifest in a file.
-  private static func plan(
+  package static func plan(
     _ manifest: SliceManifest, _ snapshot: RegisterSnapshot
   ) throws(AdminError) -> ChangePlan {
     let checked: SliceManifest

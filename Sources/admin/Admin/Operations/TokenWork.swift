@@ -88,7 +88,6 @@ extension AdminSession {
   }
 
   private func noteUse(of made: MadeToken) {
-    note("the peer needs release \(JoinWork.firstRelease) or later: 0.1.0 calls this token invalid")
     if !made.token.reservedKey.isEmpty {
       note(
         "this token is a secret. It becomes valid when `apply` or `token create` admits the first "

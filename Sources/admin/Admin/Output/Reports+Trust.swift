@@ -4,6 +4,17 @@ internal import Identity
 internal import Replication
 
 extension Reports {
+  static func tokens(_ tokens: [APIOpenToken], now: APITime, ifEmpty: String = "") -> Table {
+    Table(
+      [.init("TOKEN"), .init("CLUSTER"), .init("SPONSOR"), .init("STATE")], ifEmpty: ifEmpty,
+      rows: tokens.map { token in
+        [
+          "\(token.grant.short)", Table.Cell(token.cluster), Table.Cell(token.sponsor),
+          token.state(now: now),
+        ]
+      })
+  }
+
   public static func grant(_ detail: APIGrantDetail, style: TextStyle, now: APITime) -> TerminalText
   {
     let grant = detail.grant

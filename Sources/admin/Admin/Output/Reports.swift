@@ -49,15 +49,7 @@ public enum Reports {
       ]
     }
     out.table("Scopes", scopes, style: style)
-    var tokens = Table(
-      [.init("TOKEN"), .init("CLUSTER"), .init("SPONSOR"), .init("STATE")], ifEmpty: "")
-    tokens.rows = (status.openTokens ?? []).map { token in
-      [
-        "\(token.grant.short)", Table.Cell(token.cluster), Table.Cell(token.sponsor),
-        token.state(now: now),
-      ]
-    }
-    out.table("Open join tokens", tokens, style: style)
+    out.table("Open join tokens", tokens(status.openTokens ?? [], now: now), style: style)
     out.lines(
       "Warnings",
       status.warnings.map { warning in
@@ -202,7 +194,7 @@ public enum Reports {
 }
 
 extension APIOpenToken {
-  fileprivate func state(now: APITime) -> Table.Cell {
+  func state(now: APITime) -> Table.Cell {
     if isBearer { return Table.Cell("of release 0.1.0: starling token seal --all", .bad) }
     switch enrolled.count {
     case 0: return "unused, expires \(notAfter.map { Age.text($0, now: now) } ?? "never")"

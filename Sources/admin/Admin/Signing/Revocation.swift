@@ -141,7 +141,7 @@ public enum GrantLookup {
       }
       if !found.isEmpty { return found }
     }
-    let text = KeyNames(grants).key(named: typed)?.hex ?? typed.lowercased()
+    let text = KeyNames(grants).key(named: typed)?.hex ?? TypedName.grant(typed).lowercased()
     guard text.utf8.count >= 6, text.utf8.allSatisfy({ "0123456789abcdef".utf8.contains($0) })
     else {
       throw .usage(

@@ -27,6 +27,8 @@ struct Apply: AsyncParsableCommand {
       valueName: "base"))
   var base: String?
 
+  @Flag(help: "Only show the plan, as `starling plan` does.") var dryRun = false
+
   @OptionGroup var change: ChangeOptions
   @OptionGroup var common: CommonOptions
 
@@ -46,6 +48,7 @@ struct Apply: AsyncParsableCommand {
     }
     var bases: [String: String] = [:]
     let session = try common.session()
+    guard !dryRun else { return try await Plan.show(files, session, change.output.output) }
     for file in files where change.ifUnchanged {
       let name = file.manifest.name
       bases[name] = try base ?? file.checkedBase()

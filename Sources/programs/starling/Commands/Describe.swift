@@ -24,7 +24,8 @@ struct Describe: AsyncParsableCommand {
 
   func run() async throws {
     let session = try common.session()
-    let (kind, name) = try object.one()
+    let (kind, name) = try ObjectArguments.one(
+      object.first, object.second, of: Listing.Kind.allCases, verb: "describe")
     try await session.withPeer { client in
       try await Listing(
         session: session, client: client, format: output.output, namespace: namespace

@@ -27,7 +27,9 @@ struct TrafficOptions: ParsableArguments {
       "A kubeconfig context whose cluster gets test Pods. Name two or more.", valueName: "name"))
   var context: [String] = []
 
-  @Option(help: ArgumentHelp("The slice to test.", valueName: "name"), completion: .names(.slices))
+  @Option(
+    help: ArgumentHelp("The slice to test.", valueName: "name"), completion: .names(.slices),
+    transform: TypedName.slice)
   var slice: String?
 
   @Option(

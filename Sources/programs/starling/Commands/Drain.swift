@@ -15,7 +15,9 @@ struct Drain: AsyncParsableCommand {
         starling drain eu-1 --wait
       """)
 
-  @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
+  @Argument(
+    help: "Name of the cluster.", completion: .names(.clusters), transform: TypedName.cluster)
+  var cluster: String
   @Option(
     help: ArgumentHelp(
       "The time in which its endpoints leave, at most 24h; 0s: at once.", valueName: "duration"))
@@ -41,7 +43,9 @@ struct Undrain: AsyncParsableCommand {
         starling undrain eu-1 --wait
       """)
 
-  @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
+  @Argument(
+    help: "Name of the cluster.", completion: .names(.clusters), transform: TypedName.cluster)
+  var cluster: String
   @OptionGroup var change: ChangeOptions
   @OptionGroup var common: CommonOptions
 

@@ -13,17 +13,18 @@ struct Edit: AsyncParsableCommand {
         EDITOR=nano starling edit slice blue
       """)
 
-  @Argument(help: "Kind: slice.", completion: .list(["slice"]))
-  var kind: SliceKind
+  @Argument(help: "The word slice, or slice/NAME.", completion: .list(["slice"]))
+  var kind: String
 
   @Argument(help: "Name of the slice.", completion: .names(.slices))
-  var name: String
+  var name: String?
 
   @OptionGroup var change: ChangeOptions
   @OptionGroup var common: CommonOptions
 
   func run() async throws {
     let session = try common.session()
+    let name = try ObjectArguments.one(kind, name, of: [.slices], verb: "edit").name
     let isChanged = try await session.edit(slice: name) { edited in
       var request = change.request(bases: [name: edited.base ?? ""])
       request.ifUnchanged = true
@@ -33,10 +34,4 @@ struct Edit: AsyncParsableCommand {
     }
     if !isChanged { session.note("nothing was changed") }
   }
-}
-
-/// Kinds that can be edited: slices only.
-enum SliceKind: String, ExpressibleByArgument, CaseIterable {
-  case slice
-  case slices
 }

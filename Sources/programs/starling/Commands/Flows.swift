@@ -1,6 +1,7 @@
 import Admin
 import ArgumentParser
 import Inspection
+import Slices
 
 struct Flows: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -18,10 +19,12 @@ struct Flows: AsyncParsableCommand {
 
   @Option(
     help: ArgumentHelp("One slice. Default: all of the asked cluster.", valueName: "name"),
-    completion: .names(.slices))
+    completion: .names(.slices), transform: TypedName.slice)
   var slice: String?
 
-  @Option(help: ArgumentHelp("Only callers in this cluster.", valueName: "name"))
+  @Option(
+    help: ArgumentHelp("Only callers in this cluster.", valueName: "name"),
+    transform: TypedName.cluster)
   var cluster: String?
 
   @Option(
@@ -43,12 +46,13 @@ struct Flows: AsyncParsableCommand {
     ] {
       if let name { try ArgumentRules.check(name: name, what) }
     }
-    guard service.map({ $0.split(separator: "/").count == 2 }) ?? true else {
+    let name = service.flatMap { TypedName.namespaced($0) }
+    guard name != nil || service == nil else {
       throw AdminError.usage("--service needs NAMESPACE/NAME")
     }
     var listing = FlowListing(
       try common.session(), format: output.output, cluster: cluster, namespace: namespace,
-      service: service, showsOnlyFailures: failed)
+      service: name?.description, showsOnlyFailures: failed)
     try await listing.run(slice: slice, follows: !once)
   }
 }

@@ -7,7 +7,8 @@ struct Get: AsyncParsableCommand {
     abstract: "List objects as a peer sees them.",
     discussion: """
       Kinds: \(Listing.Kind.allCases.map(\.rawValue).joined(separator: ", ")); the singular works too \
-      (`get slice blue`). Slices as YAML, and a single slice as JSON, are manifests, which `apply` accepts.
+      (`get slice blue`). Slices as YAML, and a single slice as JSON, are manifests, which `apply` accepts. \
+      `host` is what commands have set on this host, as a services file.
 
       Example:
         starling get slices -o wide

@@ -10,13 +10,14 @@ struct GrantCommand: AsyncParsableCommand {
     commandName: "grant", abstract: "Grant capabilities to a key.",
     discussion: """
       Capabilities:
-        slice:<name>    write the slice of that name; a final * matches any rest: slice:blue-*
+        slice:<name>    write that slice; a final * matches any rest: slice:blue-*
         admit           admit clusters and create join tokens
         grant           delegate own capabilities
         read            read the API of peers over the network
 
       Example, a team's admin for its own slices, for a quarter:
-        starling grant 5f0c... --name ana --capability 'slice:blue-*' --capability read --not-after 90d
+        starling grant 5f0c... --name ana --capability 'slice:blue-*' \\
+          --capability read --not-after 90d
 
       Example, an operator who can admit clusters, and delegate that over two levels:
         starling grant 81aa... --capability admit --capability grant --delegate 2

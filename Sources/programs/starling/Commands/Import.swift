@@ -20,7 +20,8 @@ struct Import: AsyncParsableCommand {
         ServiceExports stay as they are. Differences go to standard error. Nothing is sent.
 
         Example:
-          kubectl get clusters.submariner.io,serviceexports -A -o yaml > submariner.yaml
+          kubectl get clusters.submariner.io,serviceexports -A -o yaml \\
+            > submariner.yaml
           starling import submariner -f submariner.yaml --cidr 10.11.0.0/16
         """)
 

@@ -17,7 +17,8 @@ struct Init: AsyncParsableCommand {
 
       Example, two of three people have to sign what the root does (each makes a root key and a \
       next root key with `starling key new` and sends the public halves, `starling key show`):
-        starling init --name prod --threshold 2 --root-key 5f0c... --root-key 81aa... \\
+        starling init --name prod --threshold 2 \\
+          --root-key 5f0c... --root-key 81aa... \\
           --next-root-key a1b2... --next-root-key c3d4...
       """)
 

@@ -12,7 +12,9 @@ struct Label: AsyncParsableCommand {
         starling label eu-1 region=eu-central zone=eu-central-a
       """)
 
-  @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
+  @Argument(
+    help: "Name of the cluster.", completion: .names(.clusters), transform: TypedName.cluster)
+  var cluster: String
   @Argument(help: ArgumentHelp("The labels to set.", valueName: "name=value")) var labels:
     [LabelArgument]
   @OptionGroup var change: ChangeOptions

@@ -90,17 +90,26 @@ struct Explain: AsyncParsableCommand {
       a workload, else from a standalone peer's host.
 
       Example:
-        starling explain web.shop.svc.slice.local
-        starling explain web.shop.svc.clusterset.local --from shop/client --context us
+        starling explain shop/web
+        starling explain http://web.shop.svc.slice.local:8080/
+        starling explain web.shop --from shop/client --context us
         starling explain slice/blue
         starling explain tunnel/blue/us-1
         starling explain spread/shop/web
       """)
 
   @Argument(
-    help: "A DNS name, slice/NAME, tunnel/CLUSTER, tunnel/SLICE/CLUSTER or spread/NAMESPACE/NAME.",
+    help:
+      "A DNS name, a URL, NAMESPACE/SERVICE, slice/NAME, tunnel/CLUSTER, tunnel/SLICE/CLUSTER or spread/NAMESPACE/NAME.",
     completion: .serviceNames)
   var subject: String
+
+  @Argument(help: "The name, after a kind: slice blue.") var name: String?
+
+  @Option(
+    name: .shortAndLong,
+    help: ArgumentHelp("The namespace of the service or spread.", valueName: "name"))
+  var namespace: String?
 
   @Option(
     help: ArgumentHelp(
@@ -112,7 +121,8 @@ struct Explain: AsyncParsableCommand {
   @OptionGroup var output: OutputOptions
 
   func run() async throws {
-    try await NameTest(common.session(), subject: subject, from: from).run(output.output).check()
+    let query = try ExplainQuery(name.map { "\(subject)/\($0)" } ?? subject, namespace: namespace)
+    try await NameTest(common.session(), query, from: from).run(output.output).check()
   }
 }
 

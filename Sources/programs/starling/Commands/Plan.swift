@@ -16,12 +16,17 @@ struct Plan: AsyncParsableCommand {
 
   func run() async throws {
     let files = try manifests.read()
-    let session = try common.session()
+    try await Self.show(files, try common.session(), output.output)
+  }
+
+  static func show(_ files: [ManifestFile], _ session: AdminSession, _ format: OutputFormat)
+    async throws
+  {
     try await session.withPeer { client in
       let state = try await session.signingState(client)
       let plan = await client.assess(
         try ChangePlan(applying: files, to: state.snapshot), on: state.snapshot)
-      try session.print(PlanReport(plan), output.output) { plan.text(style: session.output) }
+      try session.print(PlanReport(plan), format) { plan.text(style: session.output) }
     }
   }
 }

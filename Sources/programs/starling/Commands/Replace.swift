@@ -21,7 +21,8 @@ struct Replace: AsyncParsableCommand {
         starling install --context eu --cluster eu-1
       """)
 
-  @Argument(help: "The cluster's name.", completion: .names(.clusters))
+  @Argument(
+    help: "The cluster's name.", completion: .names(.clusters), transform: TypedName.cluster)
   var cluster: String
 
   @OptionGroup var token: TokenOptions

@@ -47,11 +47,6 @@ struct Rollback: AsyncParsableCommand {
 
   private func slice() throws -> String {
     guard second != nil || first.contains("/") else { return first }
-    var object = ObjectArguments()
-    (object.first, object.second) = (first, second)
-    guard case (.slices, let name) = try object.one() else {
-      throw AdminError.usage("only a slice can be rolled back")
-    }
-    return name
+    return try ObjectArguments.one(first, second, of: [.slices], verb: "rollback").name
   }
 }

@@ -23,7 +23,8 @@ struct Root: AsyncParsableCommand {
           starling root rotate --new-key /media/usb/root-2.key
 
         Example, the root key was stolen yesterday:
-          starling root rotate --new-key /media/usb/root-2.key --drop-since 1d --drop 3f2a91c0
+          starling root rotate --new-key /media/usb/root-2.key \\
+            --drop-since 1d --drop 3f2a91c0
 
         Example, two of three root holders have to sign:
           starling root rotate --new-key /media/usb/root-2.key \\

@@ -1,12 +1,63 @@
 import Admin
 import ArgumentParser
+import Base
+import Everyday
 import Slices
 
 struct Slice: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "slice",
-    abstract: "Add a cluster to a slice, remove it, or give it more addresses.",
-    subcommands: [JoinSlice.self, LeaveSlice.self, GrowSlice.self])
+    abstract: "Create a slice, or change its members.",
+    subcommands: [CreateSlice.self, JoinSlice.self, LeaveSlice.self, GrowSlice.self])
+
+  struct CreateSlice: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "create", abstract: "Create a slice.",
+      discussion: """
+        Without options, the slice has all clusters with all their namespaces, and a range that none of them uses. \
+        Like the slice of `install`, it has ordinary names, lets traffic follow replicas, and allows front doors.
+
+        A Kubernetes cluster that you name with --context becomes a member, and the slice's namespaces get its label there.
+
+        Example:
+          starling slice create blue --wait
+
+        Example, in Kubernetes:
+          starling slice create blue --namespace pay --context eu --context us
+        """)
+
+    @Argument(help: "Name of the slice.", transform: TypedName.slice) var slice: String
+
+    @Option(
+      help: ArgumentHelp(
+        "A member. May be given several times. Default: all clusters.", valueName: "name"),
+      completion: .names(.clusters), transform: TypedName.cluster)
+    var cluster: [String] = []
+
+    @Option(
+      name: .shortAndLong,
+      help: ArgumentHelp(
+        "A namespace of each member. May be given several times. Default: all.", valueName: "name"))
+    var namespace: [String] = []
+
+    @Option(
+      help: ArgumentHelp(
+        "The slice's private range. Default: a free one in 10.0.0.0/8.", valueName: "prefix"),
+      transform: IPPrefix.init(typed:))
+    var cidr: IPPrefix?
+
+    @OptionGroup var printing: PrintOption
+    @OptionGroup var change: ChangeOptions
+    @OptionGroup var clusters: ContextOptions
+
+    func run() async throws {
+      try ArgumentRules.check(name: slice, "the slice's name")
+      var creation = SliceCreation(slice, try clusters.session())
+      (creation.clusters, creation.contexts) = (cluster, clusters.contexts)
+      (creation.namespaces, creation.cidr) = (namespace, cidr)
+      try await printing.isPrinted ? creation.print() : creation.run(change.request())
+    }
+  }
 
   struct JoinSlice: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -19,8 +70,11 @@ struct Slice: AsyncParsableCommand {
           starling slice join blue us-1 --namespace shop --namespace pay --wait
         """)
 
-    @Argument(help: "Name of the slice.", completion: .names(.slices)) var slice: String
-    @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
+    @Argument(help: "Name of the slice.", completion: .names(.slices), transform: TypedName.slice)
+    var slice: String
+    @Argument(
+      help: "Name of the cluster.", completion: .names(.clusters), transform: TypedName.cluster)
+    var cluster: String
 
     @Option(
       help: ArgumentHelp(
@@ -60,8 +114,11 @@ struct Slice: AsyncParsableCommand {
           starling slice leave blue us-1 --wait
         """)
 
-    @Argument(help: "Name of the slice.", completion: .names(.slices)) var slice: String
-    @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
+    @Argument(help: "Name of the slice.", completion: .names(.slices), transform: TypedName.slice)
+    var slice: String
+    @Argument(
+      help: "Name of the cluster.", completion: .names(.clusters), transform: TypedName.cluster)
+    var cluster: String
     @OptionGroup var change: ChangeOptions
     @OptionGroup var common: CommonOptions
 
@@ -82,8 +139,11 @@ struct Slice: AsyncParsableCommand {
           starling slice grow blue us-1 --wait
         """)
 
-    @Argument(help: "Name of the slice.", completion: .names(.slices)) var slice: String
-    @Argument(help: "Name of the cluster.", completion: .names(.clusters)) var cluster: String
+    @Argument(help: "Name of the slice.", completion: .names(.slices), transform: TypedName.slice)
+    var slice: String
+    @Argument(
+      help: "Name of the cluster.", completion: .names(.clusters), transform: TypedName.cluster)
+    var cluster: String
     @OptionGroup var change: ChangeOptions
     @OptionGroup var common: CommonOptions
 

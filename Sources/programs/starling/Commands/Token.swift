@@ -22,7 +22,8 @@ struct Token: AsyncParsableCommand {
         is valid. Tokens with --seed that you create before then become valid with it.
 
         Example:
-          starling token create --cluster eu-1 --label tier=edge --location 50.11,8.68 > eu-1.token
+          starling token create --cluster eu-1 --label tier=edge \\
+            --location 50.11,8.68 > eu-1.token
 
         Example, for the two peers of a Kubernetes cluster:
           starling token create --cluster eu-1 --peers 2 --out eu-1.token
@@ -106,7 +107,8 @@ struct Token: AsyncParsableCommand {
 
     @Argument(
       help: ArgumentHelp(
-        "The token, as `starling status` shows it.", valueName: "grant"))
+        "The token, as `starling status` shows it.", valueName: "grant"), transform: TypedName.grant
+    )
     var grant: String?
 
     @Flag(help: "Seal all used and all expired tokens.")

@@ -1,6 +1,7 @@
 import Admin
 import ArgumentParser
 import Foundation
+import Slices
 
 /// `slice blue` or `slice/blue`, as kubectl takes them.
 struct ObjectArguments: ParsableArguments {
@@ -17,22 +18,43 @@ struct ObjectArguments: ParsableArguments {
   var second: String?
 
   func read() throws -> (kind: Listing.Kind, name: String?) {
-    let parts = first.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(
-      String.init)
-    guard let kind = Listing.Kind(loosely: parts[0]) else {
-      throw AdminError.usage(
-        "\"\(parts[0])\" is not a kind",
-        fix: "Use one of: \(Listing.Kind.allCases.map(\.rawValue).joined(separator: ", ")).")
-    }
-    guard parts.count == 1 || second == nil else { throw AdminError.usage("name one object only") }
-    return (kind, parts.dropFirst().first ?? second)
+    try Self.read(first, second, of: Listing.Kind.allCases, verb: "get")
   }
 
-  func one() throws -> (kind: Listing.Kind, name: String) {
-    guard case (let kind, let name?) = try read() else {
+  /// Reads a kind with its name.
+  ///
+  /// - Parameters:
+  ///   - kinds: those that the command takes.
+  ///   - verb: the command, for errors.
+  static func one(_ first: String, _ second: String?, of kinds: [Listing.Kind], verb: String) throws
+    -> (kind: Listing.Kind, name: String)
+  {
+    guard case (let kind, let name?) = try read(first, second, of: kinds, verb: verb) else {
       throw AdminError.usage("the name is missing", fix: "Use \(first) NAME.")
     }
     return (kind, name)
+  }
+
+  private static func read(
+    _ first: String, _ second: String?, of kinds: [Listing.Kind], verb: String
+  ) throws
+    -> (kind: Listing.Kind, name: String?)
+  {
+    let parts = first.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(
+      String.init)
+    let (kind, names) = (Listing.Kind(loosely: parts[0]), kinds.map(\.rawValue))
+    guard let kind, kinds.contains(kind) else {
+      let near = NameRules.nearest(to: parts[0], among: names + names.map { String($0.dropLast()) })
+      throw AdminError.usage(
+        kind == nil
+          ? "\"\(parts[0])\" is not a kind\(near.map { "; did you mean \($0)?" } ?? "")"
+          : "`\(verb)` does not take \(parts[0])",
+        fix: kind == .services && verb == "delete"
+          ? "Use `starling unexport NAMESPACE/NAME`."
+          : "Use `starling \(verb) KIND NAME`, with one of: \(names.joined(separator: ", ")).")
+    }
+    guard parts.count == 1 || second == nil else { throw AdminError.usage("name one object only") }
+    return (kind, parts.dropFirst().first ?? second)
   }
 }
 

@@ -1,0 +1,111 @@
+package import Admin
+internal import Base
+internal import InstallerIO
+internal import Kubernetes
+package import Slices
+
+/// `starling export` and `starling unexport` in Kubernetes clusters.
+package struct ClusterExport: Sendable {
+  private let service: ServiceName
+  private let contexts: [String]
+  private let session: AdminSession
+
+  private static let patience: Duration = .seconds(60)
+
+  package init(_ service: ServiceName, contexts: [String], _ session: AdminSession) {
+    (self.service, self.contexts, self.session) = (service, contexts, session)
+  }
+
+  private var key: ObjectKey { ObjectKey(namespace: service.namespace, name: service.name) }
+
+  /// Prints the ServiceExport, which needs no cluster.
+  package func print() {
+    session.print("\(lines: KubernetesObject(.serviceExports, key).json.yaml)")
+  }
+
+  /// Lets the namespace take part in each cluster, and exports the Service where it exists. It looks at all clusters before
+  /// it changes one.
+  ///
+  /// - Parameter wanted: the slice; `nil`: that of the namespace.
+  package func run(slice wanted: String?) async throws {
+    var steps:
+      [(site: ContextCluster, namespace: KubernetesObject, slice: String, hasService: Bool)] = []
+    for site in try ContextCluster.all(contexts, session) {
+      let namespace = try await site.namespace(service.namespace)
+      let slice = try await slice(of: namespace, wanted: wanted, site)
+      steps.append((site, namespace, slice, try await site.client.get(.services, key) != nil))
+    }
+    guard steps.contains(where: \.hasService) else {
+      throw AdminError(
+        .failed,
+        "Service \(service) not found in \(steps.map(\.site.title).joined(separator: " or ")); nothing was changed",
+        fix:
+          "Name its cluster with --context. `kubectl expose` creates the Service of a Deployment.")
+    }
+    for step in steps {
+      try await step.site.label(step.namespace, .namespaces, SliceLabel.key, step.slice)
+      guard step.hasService else { continue }
+      let type = try await step.site.client.exports()
+      try await step.site.create(KubernetesObject(type, key), type)
+    }
+    for step in steps {
+      if step.hasService { try await waitUntilReady(step.site) }
+      session.print(
+        step.hasService
+          ? "\(step.site.title): exported \(service) into slice \(step.slice)\n"
+          : "\(step.site.title): has no Service \(service); Pods of its namespace can call the export\n"
+      )
+    }
+  }
+
+  /// Deletes the ServiceExport. The namespace keeps its label, which other services need.
+  package func takeBack() async throws {
+    var wasExported = false
+    for site in try ContextCluster.all(contexts, session) {
+      let isDeleted = try await site.client.delete(try await site.client.exports(), key)
+      session.print("\(site.title): \(service) is \(isDeleted ? "no longer" : "not") exported\n")
+      wasExported = wasExported || isDeleted
+    }
+    guard wasExported else {
+      throw AdminError(
+        .failed, "ServiceExport \(service) not found",
+        fix: "`starling get services` lists the exporters.")
+    }
+  }
+
+  /// A label that is there decides, so a user who may only edit the namespace needs no right to the peer.
+  private func slice(of namespace: KubernetesObject, wanted: String?, _ site: ContextCluster)
+    async throws -> String
+  {
+    guard let label = namespace.labels[SliceLabel.key] else {
+      return try await site.withPeer {
+        try await SliceChoice.slice(of: service.namespace, wanted: wanted, $0)
+      }
+    }
+    guard wanted ?? label == label else {
+      throw AdminError(
+        .failed,
+        "\(site.title): namespace \(service.namespace) has the label of slice \(label); nothing was changed",
+        fix:
+          "To move all of its services: \(NamespaceLabels.command(service.namespace, in: wanted ?? label))"
+      )
+    }
+    return label
+  }
+
+  private func waitUntilReady(_ site: ContextCluster) async throws {
+    let type = try await site.client.exports()
+    var reason = "the peer has not looked at it"
+    let isReady = try await site.client.wait(Self.patience) { () async throws -> Bool? in
+      let conditions = K8s.StatusCondition.all(
+        in: try await site.client.get(type, key)?.status ?? .empty)
+      reason =
+        conditions.first { ["Valid", "Ready"].contains($0.type) && !$0.isTrue }?.message ?? reason
+      return conditions.contains { $0.type == "Ready" && $0.isTrue } ? true : nil
+    }
+    guard isReady == nil else { return }
+    throw AdminError(
+      .timedOut, "\(site.title): the ServiceExport \(service) is not ready: \(reason)",
+      fix: "starling explain \(service) --context \(site.client.context)")
+  }
+}

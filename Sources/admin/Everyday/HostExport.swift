@@ -1,0 +1,163 @@
+internal import API
+package import Admin
+package import Base
+package import Slices
+internal import Sockets
+
+/// `starling export` and `starling unexport` on a host.
+package struct HostExport: Sendable {
+  package let service: ServiceName
+  /// `nil`: that of the namespace.
+  package var slice: String?
+  package var ports: [ServicePort] = []
+  /// IP addresses or DNS names. Empty: the server runs on this host.
+  package var addresses: [String] = []
+  /// The prefixes of the names' addresses.
+  package var within: [IPPrefix] = []
+  /// The path of an HTTP check.
+  package var check: String?
+  private let session: AdminSession
+
+  /// The peer has to resolve a name, load its rules and publish the export in this time.
+  private static let patience: Duration = .seconds(15)
+
+  package init(_ service: ServiceName, _ session: AdminSession) {
+    (self.service, self.session) = (service, session)
+  }
+
+  /// Prints a services file with the entry. With its slice given, that needs no peer.
+  package func print() async throws {
+    var name = slice
+    if name == nil {
+      name = try await session.withPeer {
+        try await SliceChoice.slice(of: service.namespace, wanted: nil, $0)
+      }
+    }
+    session.print("\(lines: JSON(["services": [try entry(in: name ?? "")]] as Value).yaml)")
+  }
+
+  /// Returns when the peer has published the export.
+  package func run() async throws {
+    _ = try entry(in: slice ?? "any")
+    try checkNames()
+    try await session.withPeer { client in
+      _ = try await client.host()
+      let name = try await SliceChoice.slice(of: service.namespace, wanted: slice, client)
+      _ = try await client.change(host: APIHostChange(export: try entry(in: name)))
+      let found = try await published(client) { export in
+        export.map {
+          $0.slice == name && $0.exporters.contains { $0.isLocal && !$0.endpoints.isEmpty }
+        } ?? false
+      }
+      session.print(
+        "exported \(service) into slice \(name); clients call \(found?.names.first ?? service.clustersetName)\n"
+      )
+    }
+  }
+
+  /// Returns when the peer has withdrawn the export.
+  package func takeBack() async throws {
+    try await session.withPeer { client in
+      _ = try await client.change(host: APIHostChange(unexport: "\(service)"))
+      _ = try await published(client) { $0 == nil }
+      session.print("\(service) is no longer exported\n")
+    }
+  }
+
+  /// Prints what `takeBack` removes.
+  package func printPresent() async throws {
+    let entries = try await session.withPeer {
+      try await $0.host().commanded["services"]?.list ?? []
+    }.filter {
+      $0["namespace"]?.string == service.namespace && $0["name"]?.string == service.name
+    }
+    guard !entries.isEmpty else {
+      throw AdminError(
+        .failed, "no command has exported \(service) here", fix: "See `starling get host`.")
+    }
+    session.print("\(lines: JSON(["services": .list(entries)] as Value).yaml)")
+  }
+
+  /// A mistyped name must not replace an export that works. The peer asks the same resolver.
+  private func checkNames() throws(AdminError) {
+    for name in addresses where name != "localhost" && IPAddress(name) == nil {
+      let found = AddressResolver.addresses(of: name, limit: 64)
+      guard !found.addresses.contains(where: within.hold) else { continue }
+      let reason =
+        found.addresses.first.map { "resolves to \($0), which is not in --within" }
+        ?? "has no address: \(found.error)"
+      throw AdminError(.failed, "\(name) \(reason); nothing was sent")
+    }
+  }
+
+  /// Waits until this host's export, or its absence, meets a condition.
+  private func published(_ client: PeerClient, _ isDone: (APIService?) -> Bool) async throws
+    -> APIService?
+  {
+    let end = ContinuousClock.now + Self.patience
+    repeat {
+      try await Task.sleep(for: .milliseconds(100))
+      let found = try await client.get("/v1/services", as: [APIService].self).first {
+        $0.namespace == service.namespace && $0.name == service.name
+          && $0.exporters.contains(where: \.isLocal)
+      }
+      if isDone(found) { return found }
+    } while ContinuousClock.now < end
+    throw AdminError(
+      .timedOut, "the peer has saved the change of \(service), and has not published it yet",
+      fix: "See why: starling explain \(service)")
+  }
+
+  /// Returns the entry of a services file, checked as the peer does.
+  private func entry(in slice: String) throws(AdminError) -> Value {
+    guard !ports.isEmpty else {
+      throw .usage(
+        "the port of \(service) is missing",
+        fix:
+          "On a host, use --port 8080. For a Service of Kubernetes, name its cluster with --context."
+      )
+    }
+    let targets =
+      addresses.isEmpty ? ["127.0.0.1"] : addresses.map { $0 == "localhost" ? "127.0.0.1" : $0 }
+    let names = targets.filter { IPAddress($0) == nil }
+    guard names.isEmpty == within.isEmpty else {
+      throw .usage(
+        names.isEmpty
+          ? "--within needs an --address that is a DNS name"
+          : "\"\(names[0])\" is not an IP address",
+        fix:
+          "A name needs the prefixes of its addresses: --address db.example.org --within 10.20.0.0/16"
+      )
+    }
+    guard !targets.contains("::1") else {
+      throw .usage("other clusters cannot reach ::1", fix: "Let the server listen on 127.0.0.1.")
+    }
+    let ranges = Value.list(within.map { .string("\($0)") })
+    let endpoints: [Value] = targets.map {
+      names.contains($0) ? ["address": .string($0), "within": ranges] : ["address": .string($0)]
+    }
+    var fields: [String: Value] = [
+      "namespace": .string(service.namespace), "name": .string(service.name),
+      "ports": .list(ports.map(value)), "endpoints": .list(endpoints),
+      "export": ["slice": .string(slice)],
+    ]
+    fields["check"] = check.map { ["http": .string($0)] }
+    do throws(ManifestError) {
+      _ = try LocalServices(["services": [.map(fields: fields)]])
+    } catch {
+      throw .usage(
+        "\(lines: error.description.replacing("services[0].", with: ""))", fix: "Nothing was sent.")
+    }
+    return .map(fields: fields)
+  }
+
+  private func value(of port: ServicePort) -> Value {
+    var fields: [String: Value] = ["port": .integer(Int64(port.port))]
+    if ports.count > 1 {
+      fields["name"] = .string("\(port.transport.rawValue.lowercased())-\(port.port)")
+    }
+    if port.targetPort != port.port { fields["targetPort"] = .integer(Int64(port.targetPort)) }
+    if port.transport != .tcp { fields["protocol"] = .string(port.transport.rawValue) }
+    return .map(fields: fields)
+  }
+}
