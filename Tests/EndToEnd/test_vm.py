@@ -24,6 +24,7 @@ NETWORK = ("ip -br link; ip rule; ip -6 rule; ip -4 route show table all; ip -6 
            "nft list ruleset")
 # The usual time limits are for real processors.
 ANSWER, WAIT = "--request-timeout 5m", "--wait-timeout 5m"
+CONFIG = "/etc/starling/starlingd.yaml"
 # linux/capability.h
 NET_BIND_SERVICE, NET_ADMIN, NET_RAW = 1 << 10, 1 << 12, 1 << 13
 
@@ -127,9 +128,8 @@ def test_the_package_from_install_to_purge(package, guest, sites):
     assert (unit(guest, "UnitFileState"), unit(guest, "ActiveState")) == ("enabled", "inactive")
 
     guest.run(f"starling init --name prod --no-passphrase; starling token create --cluster {HOST} --out /root/token")
-    configure(guest, HOST, "/etc/starling")
-    guest.run("systemctl start starlingd")
-    wait(lambda: guest.run("starling status"), "the package's peer answers")
+    guest.run(f"starling setup --namespace shop {ANSWER}")
+    assert "permission denied" in guest.attempt("setpriv --reuid=65534 --clear-groups starling status 2>&1").output
     process = unit(guest, "MainPID")
     status = dict(line.split(":\t", 1) for line in guest.run(f"cat /proc/{process}/status").splitlines())
     assert "0" not in status["Uid"].split()
@@ -153,15 +153,23 @@ def test_the_package_from_install_to_purge(package, guest, sites):
         "spec": {"cidr": "10.11.0.0/16",
                  "members": [{"cluster": site, "namespaces": ["shop"]} for site in ADDRESSES]}}))
 
+    guest.run(f"starling export shop/{HOST} --port 8080 {ANSWER}")
+
     guest.write("/etc/resolv.conf", "nameserver 127.0.0.2\n")
     assert not fetches(guest, HOST, OTHER)
     wait(lambda: doctor(guest)[1] == {("ResolverNotForwarding", HOST)}, "doctor names the resolver, and nothing else")
-    guest.write("/etc/resolv.conf", "nameserver 127.0.0.1\n")
+    guest.run(f"starling setup --resolver {ANSWER}")
     wait_for_requests(guest)
     wait(lambda: doctor(guest) == (0, set()), "doctor finds nothing")
     assert unit(guest, "MainPID") == process
 
-    guest.run("systemctl restart starlingd")
+    guest.run(f"cp {CONFIG} /root/good.yaml; echo 'listen: nowhere' >> {CONFIG}")
+    refused = guest.attempt("DPKG_MAINTSCRIPT_PACKAGE=starling /var/lib/dpkg/info/starling.postinst configure 2>&1")
+    assert refused.status == 1 and f"{CONFIG}:" in refused.output and unit(guest, "MainPID") == process
+    guest.run("systemctl stop starlingd")
+    assert guest.attempt("systemctl start starlingd").status != 0
+    wait(lambda: unit(guest, "ActiveState") == "failed", "the service does not start again and again")
+    guest.run(f"install -m 0600 /root/good.yaml {CONFIG}; systemctl restart starlingd")
     restarted = unit(guest, "MainPID")
     wait_for_requests(guest)
     wait(lambda: doctor(guest) == (0, set()), "doctor finds nothing after the restart")
@@ -174,6 +182,7 @@ def test_the_package_from_install_to_purge(package, guest, sites):
     assert guest.attempt(f"pgrep --list-full --uid {status['Uid'].split()[0]}").status == 1
     assert guest.run("ss --no-header --listening --tcp --udp --numeric 'sport != 8080'") == ""
     assert guest.run(NETWORK) == before
+    assert guest.run("cat /etc/resolv.conf") == "nameserver 127.0.0.2"
     assert guest.run("find /etc /run /usr/bin /usr/lib/systemd /usr/share/doc /var/lib -name '*starling*'") == ""
     assert not fetches(guest, HOST, OTHER)
     assert fetches(guest, HOST, OTHER, ADDRESSES[OTHER])
