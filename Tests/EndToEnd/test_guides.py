@@ -19,7 +19,7 @@ IN_OTHER_FILES = [
     "etcd", "redis-cluster", "postgresql", "move-a-service", "slices-with-kubectl", "burst", "lost-laptop", "laptop"]
 # They explain a subject, and have no steps to follow. test_documents.py checks their commands and flags.
 SUBJECTS = [
-    "access", "cli-image", "ecosystem", "flows", "front-door", "gateway-path", "helm", "install", "kubeconfig",
+    "access", "cli-image", "docker", "ecosystem", "flows", "front-door", "gateway-path", "helm", "install", "kubeconfig",
     "network-policies", "networks", "observability", "operations", "ordinary-names", "platforms", "resolvers",
     "settings", "traffic"]
 
@@ -40,6 +40,9 @@ systemctl() {
   esac
 }
 export -f apt systemctl
+# For `starling setup`, which runs a program of that name.
+mkdir /tmp/bin && printf '#!/bin/bash\nsystemctl "$@"\n' > /tmp/bin/systemctl && chmod +x /tmp/bin/systemctl
+PATH=/tmp/bin:$PATH
 
 ip link add lan up type bridge
 ip addr add 203.0.113.1/24 dev lan

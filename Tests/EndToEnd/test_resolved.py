@@ -54,6 +54,16 @@ ssh us-1 "echo nameserver 127.0.0.9 > /etc/resolv.conf"
 ends 0 "the service answered this host" "starling explain {NAME}"
 ends 0 "no findings" "starling doctor"
 
+ssh us-1 "rm /etc/systemd/resolved.conf.d/starling.conf; systemctl restart systemd-resolved"
+ends 6 "Could not resolve host" "curl -sS http://{NAME}:8080/"
+# The real `resolvectl` needs D-Bus.
+servers() {{ printf '#!/bin/sh\\nprintf "%s"\\n' "$1" > /tmp/bin/resolvectl; chmod +x /tmp/bin/resolvectl; }}
+servers 'Global: 192.0.2.53\\nLink 2 (eth0): 192.0.2.54\\n'
+ends 1 "nothing was changed" "starling setup --resolver"
+servers 'Global:\\nLink 2 (eth0): 192.0.2.54\\n'
+ends 0 "systemd-resolved forwards slice.local" "starling setup --resolver"
+ssh us-1 curl -fsS http://{NAME}:8080/
+
 ssh us-1 "echo nameserver 127.0.0.1 > /etc/resolv.conf; echo 203.0.113.10 {NAME} >> /etc/hosts"
 ends 7 "/etc/hosts" "starling explain {NAME}"
 """

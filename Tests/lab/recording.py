@@ -9,7 +9,7 @@ import textwrap
 from . import guides
 
 PATH = guides.ROOT / "docs" / "images/tour.svg"
-FIRST = "starling apply"
+FIRST = "starling slice create"
 COLUMNS = 116
 # In pixels.
 CHARACTER, LINE, MARGIN = 7.9, 18, 16
