@@ -1,4 +1,4 @@
-"""The CLI in its image, started as docs/guides/cli-image.md says. The only node of a cluster is also the user's machine."""
+"""The CLI in its image, started as docs/guides/cli-image.md says. A cluster's only node is also the user's machine."""
 
 import contextlib
 import json

@@ -210,10 +210,11 @@ def test_access_rules_know_prefixes_and_the_hosts_namespace(sites):
 def test_printed_yaml_and_refusals_change_nothing(sites):
     a, b = sites
     before = a.cli("log"), b.cli("get", "host")
-    green = a.cli(*"create slice green -n pay --dry-run=client -oyaml".split())
+    green = a.cli("create", "slice", "green", "-n", "pay", "--dry-run=client", "-oyaml")
     assert yaml.safe_load(green)["spec"]["cidr"] != a.cli("get", "slice/blue", "-o", "jsonpath={.spec.cidr}")
     assert "slice green" in a.cli("apply", "-f", "-", "--dry-run", stdin=green)
-    spread = yaml.safe_load(a.cli(*"spread deployment/web -n shop --replicas 3 --prefer cluster/b --print".split()))
+    spread = yaml.safe_load(
+        a.cli("spread", "deployment/web", "-n", "shop", "--replicas", "3", "--prefer", "cluster/b", "--print"))
     assert spread["spec"]["spread"] == [{"deployment": "shop/web", "replicas": 3, "order": ["cluster/b", "rest"]}]
     assert yaml.safe_load(a.lab.cli("export", "shop/web", "--print"))["kind"] == "ServiceExport"
     for words, status, said in [
@@ -253,7 +254,7 @@ def test_each_command_takes_a_name_as_another_prints_it(sites):
             "delete spread/shop/web --yes"):
         a.cli(*words.split())
     assert a.lab.cli("--peer", f"unix://{a.socket}", "-n", "shop", "get", "svc", "-oname") == "service/shop/named\n"
-    a.cli(*"slice create green -n pay --cluster a".split())
+    a.cli("slice", "create", "green", "-n", "pay", "--cluster", "a")
     a.cli("delete", "-f", "-", "--force", "--yes", stdin=a.cli("get", "slice/green", "-o", "yaml"))
     assert a.cli("get", "slices", "-o", "name") == "slice/blue\n"
     b.cli("unexport", "shop/named")

@@ -1,4 +1,4 @@
-"""What a host or a node has in its network and its CNI folders, and which changes docs/reference/footprint.md allows."""
+"""The network and the CNI folders of a host or a node, and which changes docs/reference/footprint.md allows."""
 
 import json
 import pathlib

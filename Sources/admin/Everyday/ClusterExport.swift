@@ -36,11 +36,16 @@ package struct ClusterExport: Sendable {
       steps.append((site, namespace, slice, try await site.client.get(.services, key) != nil))
     }
     guard steps.contains(where: \.hasService) else {
+      let names = try? await steps.first?.site.client.list(
+        .services, namespace: service.namespace, most: 1000
+      ).map(\.name)
+      let near = NameRules.nearest(to: service.name, among: names ?? []).map {
+        "; did you mean \($0)?"
+      }
       throw AdminError(
         .failed,
-        "Service \(service) not found in \(steps.map(\.site.title).joined(separator: " or ")); nothing was changed",
-        fix:
-          "Name its cluster with --context. `kubectl expose` creates the Service of a Deployment.")
+        "Service \(service) not found in \(steps.map(\.site.title).joined(separator: " or "))\(near ?? "")",
+        fix: "Nothing was changed. `kubectl expose` creates the Service of a Deployment.")
     }
     for step in steps {
       try await step.site.label(step.namespace, .namespaces, SliceLabel.key, step.slice)
@@ -56,6 +61,9 @@ package struct ClusterExport: Sendable {
           : "\(step.site.title): has no Service \(service); Pods of its namespace can call the export\n"
       )
     }
+    session.print(
+      "Pods call \(service.name).\(service.namespace), or \(service.clustersetName) in a slice without ordinary names\n"
+    )
   }
 
   /// Deletes the ServiceExport. The namespace keeps its label, which other services need.

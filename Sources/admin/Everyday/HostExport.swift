@@ -1,6 +1,7 @@
 internal import API
 package import Admin
 package import Base
+internal import DiagnosisIO
 package import Slices
 internal import Sockets
 
@@ -53,6 +54,7 @@ package struct HostExport: Sendable {
         "exported \(service) into slice \(name); clients call \(found?.names.first ?? service.clustersetName)\n"
       )
     }
+    await warnOfClosedPorts()
   }
 
   /// Returns when the peer has withdrawn the export.
@@ -76,6 +78,19 @@ package struct HostExport: Sendable {
         .failed, "no command has exported \(service) here", fix: "See `starling get host`.")
     }
     session.print("\(lines: JSON(["services": .list(entries)] as Value).yaml)")
+  }
+
+  /// The server may start later, so this is only a warning.
+  private func warnOfClosedPorts() async {
+    let targets =
+      addresses.isEmpty ? [IPAddress(v4: 0x7f00_0001)] : addresses.compactMap { IPAddress($0) }
+    for port in ports.filter({ $0.transport == .tcp }).prefix(4) {
+      guard let target = targets.first.map({ IPEndpoint($0, port: port.targetPort) }),
+        await !Prober().accepts(at: target)
+      else { continue }
+      session.note(
+        "warning: no server answers at \(target); start it, or correct --port and --address")
+    }
   }
 
   /// A mistyped name must not replace an export that works. The peer asks the same resolver.

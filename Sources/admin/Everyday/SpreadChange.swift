@@ -31,7 +31,8 @@ package struct SpreadChange: Sendable {
       "\(lines: ManifestFile.text(slice, base: snapshot.base(ofSlice: slice.name).hex))")
   }
 
-  /// Signs the spread, and then gives the consent of these clusters.
+  /// Gives the consent of these clusters, and sends the spread. In the other order, the cluster that consents first would
+  /// start all replicas.
   ///
   /// - Parameter cap: see `SpreadConsent.give`.
   package func run(_ request: ChangeRequest, contexts: [String], cap: Int?) async throws {
@@ -40,11 +41,15 @@ package struct SpreadChange: Sendable {
       consents.append(try await SpreadConsent(to: deployment, in: site))
     }
     let slice = try await changedSlice().slice
-    try await session.change(request) { snapshot throws(AdminError) in
-      try SliceWork.plan(try changed(try SliceWork.manifest(slice.name, snapshot)), snapshot)
-    }
     let total = slice.spreads.first { $0.deployment == deployment }?.replicas ?? 0
-    for consent in consents { try await consent.give(cap: cap, total: total) }
+    try await session.change(
+      request,
+      prepare: { [consents] in
+        for consent in consents { try await consent.give(cap: cap, total: total) }
+      },
+      plan: { snapshot throws(AdminError) in
+        try SliceWork.plan(try changed(try SliceWork.manifest(slice.name, snapshot)), snapshot)
+      })
     session.note("`starling describe spread \(deployment)` shows the share of each cluster")
   }
 

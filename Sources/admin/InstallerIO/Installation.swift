@@ -358,10 +358,9 @@ public struct Installation: Sendable {
       Your root key is \(key). Copy it to a safe place: without the key, nothing in
       \(genesis.name) can be changed any more. Move root-2.key from there to offline storage: it replaces a stolen root key.
 
-      Next, in each cluster:
-        kubectl label namespace NAME starling.dev/slice=\(slice)
-      Then create a ServiceExport with the name of a Service. Other clusters reach it as
-        SERVICE.NAME.svc.clusterset.local
+      Next, share a Service. Name each cluster that runs it or calls it, and Pods there reach it as SERVICE.NAMESPACE:
+        starling export NAMESPACE/SERVICE --context NAME --context NAME
+      That gives the namespace the label starling.dev/slice=\(slice), and creates a ServiceExport.
 
       """)
   }

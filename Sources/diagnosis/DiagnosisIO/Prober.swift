@@ -120,6 +120,9 @@ package struct Prober: Sendable {
     }
   }
 
+  /// Returns true if a server takes a TCP connection.
+  package func accepts(at target: IPEndpoint) async -> Bool { await knock(target) == nil }
+
   /// Tests a TCP port without completing the handshake; returns why that failed.
   func knock(_ target: IPEndpoint) async -> ProbeError? {
     do {

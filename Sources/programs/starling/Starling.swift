@@ -40,7 +40,7 @@ struct Starling: AsyncParsableCommand {
       the terminal. NO_COLOR turns colours off.
 
       Without a terminal, `drain`, `cosign` and a change that can end traffic need --yes. With \
-      STARLING_UNATTENDED=1 they do not, as in release 0.1.0.
+      STARLING_UNATTENDED=1 they do not, as in release 0.1.0. `admit` and `delete` always need it there.
 
       Exit status:
       \(ExitStatus.allCases.map { "  \($0.rawValue)  \($0.summary)" }.joined(separator: "\n"))

@@ -51,9 +51,10 @@ extension AdminSession {
   ///
   /// - Parameters:
   ///   - declares: whether the admin takes an unchanged slice over from the Slice objects that own it.
+  ///   - prepare: runs after the confirmation and before the change is sent, also if nothing has to be sent.
   ///   - plan: pure; called again before anything is signed, on the newest state.
   public func change(
-    _ request: ChangeRequest, declares: Bool = false,
+    _ request: ChangeRequest, declares: Bool = false, prepare: (() async throws -> Void)? = nil,
     plan: (RegisterSnapshot) throws(AdminError) -> ChangePlan
   ) async throws {
     try await withPeer { client in
@@ -67,6 +68,7 @@ extension AdminSession {
       shown = await client.assess(shown, on: state.snapshot)
       if !request.format.isStructured { show(shown, request) }
       guard !shown.isEmpty else {
+        try await prepare?()
         try await Delivery(self).flush(state.outbox, to: client)
         return try await followEarlier(shown, request, client)
       }
@@ -95,6 +97,7 @@ extension AdminSession {
         return
       }
       try Delivery.check(choice)
+      try await prepare?()
       let delivery = Delivery(
         self, wait: request.wait, showsProgress: !request.format.isStructured)
       let done = try await delivery.send(

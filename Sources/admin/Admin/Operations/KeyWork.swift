@@ -54,7 +54,7 @@ public struct ClusterSetReport: Codable, Hashable, Sendable {
       genesis        \(genesisFile)
       context        \(contextFile)
     \(NextRootKey.advice(nextKeyFile, holders: rootKeys.count))
-    Next: start the first peer, and beside it: starling admit NAME
+    Next, beside the first peer once it runs: starling admit NAME
     Then for each further cluster: starling token create --cluster NAME > NAME.token
 
     """

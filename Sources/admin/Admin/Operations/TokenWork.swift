@@ -221,7 +221,8 @@ public enum JoinWork {
 
       """
         + (answer.phase == .waiting
-          ? "next: starling admit \(answer.cluster) \(answer.key.hex)\n" : "")
+          ? "next: starling admit \(answer.cluster) \(answer.key.hex)\nRun that on the machine that has your admin key.\n"
+          : "")
   }
 }
 

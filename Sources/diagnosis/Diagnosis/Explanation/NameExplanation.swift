@@ -356,7 +356,11 @@ extension Explanation {
   ) {
     let (cluster, reachability) = (export.cluster, local.reachability(in: slice))
     let ready = export.endpoints.count { $0.ready }
-    let (title, count) = ("\(cluster) has ready endpoints", "\(ready) of \(export.endpoints.count)")
+    let ending = export.endpoints.count { $0.ready && $0.isTerminating }
+    let title = "\(cluster) has ready endpoints"
+    let count =
+      "\(ready) of \(export.endpoints.count)"
+      + (ending > 0 ? "; \(ending) shutting down, so others come first" : "")
     if reachability.stale.contains(cluster) {
       add(
         ready > 0 ? .warning : missing, title,

@@ -107,7 +107,7 @@ extension Explanation {
       let needed = min(report.replicas, shares.needed(of: cluster))
       out.append(
         needed > asked
-          ? "it keeps \(needed) until the others' ready Pods cover the total"
+          ? "it keeps \(needed) until the others' ready Pods have made up the rest of the total for shrinkAfter"
           : "\(report.replicas - asked) are spare, and end after shrinkAfter unless an HPA wants them"
       )
     }

@@ -10,7 +10,7 @@ struct SpreadCommand: AsyncParsableCommand {
     discussion: """
       If a cluster is lost or full, its share starts in the others. The Deployment has to be in each of them.
 
-      The command signs the spread. In each cluster that you name, it then lets the peer scale this Deployment: \
+      The command signs the spread. In each cluster that you name, it first lets the peer scale this Deployment: \
       it binds the role starling-spread, and labels the Deployment and its HPA with the cap. Options that you leave \
       out keep their value. `starling delete spread` ends a spread.
 
@@ -47,18 +47,21 @@ struct SpreadCommand: AsyncParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "The silence after which a cluster's share starts elsewhere.", valueName: "duration"),
+      "The silence after which a cluster's share starts elsewhere. Default: 60s.",
+      valueName: "duration"),
     transform: TimeSpan.init(typed:))
   var lostAfter: TimeSpan?
 
   @Option(
     help: ArgumentHelp(
-      "The time after which Pods without room start elsewhere.", valueName: "duration"),
+      "The time after which Pods without room start elsewhere. Default: 90s.", valueName: "duration"
+    ),
     transform: TimeSpan.init(typed:))
   var pendingAfter: TimeSpan?
 
   @Option(
-    help: ArgumentHelp("The time after which spare replicas end.", valueName: "duration"),
+    help: ArgumentHelp(
+      "The time after which spare replicas end. Default: 5m.", valueName: "duration"),
     transform: TimeSpan.init(typed:))
   var shrinkAfter: TimeSpan?
 
