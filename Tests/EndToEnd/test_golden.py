@@ -108,6 +108,9 @@ INTENDED: list[Difference] = [
     Difference("standalone/*/GET /v1/explain?name=*", r"outcome: ok, title: (\w) has ready endpoints}\n",
                r"\g<0>" + NEVER_ANSWERED, "ports are probed, and no server listens at these"),
     Difference("standalone/*/nft table inet starling-flows", r"\A", FLOW_TABLE, "connections are counted"),
+    *(Difference("standalone/*/GET /v1/explain?name=*", rf"\n  {before}: ", rf"\n  {field}\g<0>",
+                 "a new field of the target")
+      for field, before in [("hostNamespace: ''", "isUDP"), ("sourceRanges: []", "sources")]),
 ]
 
 # The file of each stage, and the scenario's method that leads to it.

@@ -25,11 +25,15 @@ extension AdminSession {
   /// Makes a token with the peer if one can be reached, else with the context file.
   public func makeToken(_ request: TokenRequest) async throws -> MadeToken {
     try request.check()
-    guard try reachablePeer() != nil else { return try makeTokenOffline(request) }
+    guard try reachablePeer() != nil else {
+      noteRelease(for: request)
+      return try makeTokenOffline(request)
+    }
     do {
       return try await withPeer { client in
         let members = (try? await client.get("/v1/members", as: [APIMember].self)) ?? []
         let made = try await makeToken(request, with: client)
+        if members.contains(where: { $0.version == "0.1.0" }) { noteRelease(for: request) }
         let present = members.filter { $0.cluster == request.cluster }.map(\.state.rawValue)
         if !present.isEmpty, !request.isForSecondPeer {
           note(
@@ -42,8 +46,15 @@ extension AdminSession {
     } catch let error as AdminError where error.status == .unreachable {
       guard try genesis() != nil else { throw error }
       note("\(error.message); the token does not contain it")
+      noteRelease(for: request)
       return try makeTokenOffline(request)
     }
+  }
+
+  /// For a ClusterSet that has, or may have, peers of release 0.1.0.
+  private func noteRelease(for request: TokenRequest) {
+    guard !request.isForSecondPeer else { return }
+    note("the peer needs release \(JoinWork.firstRelease) or later: 0.1.0 calls this token invalid")
   }
 
   /// Makes one token for each of a cluster's peers.
