@@ -207,6 +207,18 @@ def test_access_rules_know_prefixes_and_the_hosts_namespace(sites):
     b.cli("unexport", "pay/secret")
 
 
+@pytest.mark.full
+def test_export_warns_of_a_port_without_a_server(sites):
+    _, b = sites
+    program = [str(clusters.binaries() / "starling"), "export", "shop/idle", "--peer", f"unix://{b.socket}", "--port"]
+    for command, is_warned in [
+            (b.node.command([*program, "8099"]), True), (b.node.command([*program, "8080"]), False),
+            (guest(b).command([*program, "8080"]), False)]:
+        done = subprocess.run(command, env=b.lab.environment, capture_output=True, text=True, check=True)
+        assert ("no server answers" in done.stderr) == is_warned, command
+    b.cli("unexport", "shop/idle")
+
+
 def test_printed_yaml_and_refusals_change_nothing(sites):
     a, b = sites
     before = a.cli("log"), b.cli("get", "host")

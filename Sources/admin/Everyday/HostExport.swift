@@ -2,6 +2,7 @@ internal import API
 package import Admin
 package import Base
 internal import DiagnosisIO
+internal import Glibc
 package import Slices
 internal import Sockets
 
@@ -53,8 +54,9 @@ package struct HostExport: Sendable {
       session.print(
         "exported \(service) into slice \(name); clients call \(found?.names.first ?? service.clustersetName)\n"
       )
+      // With a peer in another network namespace, this process sees other servers.
+      if if_nametoindex(GatewayDevice.deviceName(of: name)) != 0 { await warnOfClosedPorts() }
     }
-    await warnOfClosedPorts()
   }
 
   /// Returns when the peer has withdrawn the export.
