@@ -45,7 +45,7 @@ package struct HostExport: Sendable {
     try await session.withPeer { client in
       _ = try await client.host()
       let name = try await SliceChoice.slice(of: service.namespace, wanted: slice, client)
-      _ = try await client.change(host: APIHostChange(export: try entry(in: name)))
+      try await client.change(host: APIHostChange(export: try entry(in: name)))
       let found = try await published(client) { export in
         export.map {
           $0.slice == name && $0.exporters.contains { $0.isLocal && !$0.endpoints.isEmpty }
@@ -62,7 +62,7 @@ package struct HostExport: Sendable {
   /// Returns when the peer has withdrawn the export.
   package func takeBack() async throws {
     try await session.withPeer { client in
-      _ = try await client.change(host: APIHostChange(unexport: "\(service)"))
+      try await client.change(host: APIHostChange(unexport: "\(service)"))
       _ = try await published(client) { $0 == nil }
       session.print("\(service) is no longer exported\n")
     }

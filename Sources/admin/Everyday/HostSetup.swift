@@ -41,7 +41,7 @@ package struct HostSetup: Sendable {
     try await session.withPeer(at: peer ?? .local) { client in
       let status = try await waitForAnswer(client)
       if let namespace {
-        _ = try await client.change(host: APIHostChange(hostNamespace: namespace))
+        try await client.change(host: APIHostChange(hostNamespace: namespace))
         session.print(
           "this host's programs belong to \(namespace.isEmpty ? "no namespace" : "the namespace \(namespace)")\n"
         )

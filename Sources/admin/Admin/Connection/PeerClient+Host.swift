@@ -19,10 +19,10 @@ extension PeerClient {
     }
   }
 
-  /// Sends a change, and returns whether anything has changed.
-  package func change(host change: APIHostChange) async throws -> Bool {
-    let (old, body) = (try await host(), [UInt8](try JSONEncoder().encode(change)))
-    let new = try await post("/v1/host", body, mediaType: "application/json", as: APIHost.self)
-    return new.commanded != old.commanded
+  /// Sends a change to the peer's host. It asks `host()` first, for its clear errors on a remote or old peer.
+  package func change(host change: APIHostChange) async throws {
+    _ = try await host()
+    let body = [UInt8](try JSONEncoder().encode(change))
+    _ = try await post("/v1/host", body, mediaType: "application/json", as: APIHost.self)
   }
 }
