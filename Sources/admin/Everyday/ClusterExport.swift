@@ -81,7 +81,7 @@ package struct ClusterExport: Sendable {
     }
   }
 
-  /// A label that is there decides, so a user who may only edit the namespace needs no right to the peer.
+  /// Uses the namespace's label if it has one. Users with only the role `edit` then need no access to the peer.
   private func slice(of namespace: KubernetesObject, wanted: String?, _ site: ContextCluster)
     async throws -> String
   {
