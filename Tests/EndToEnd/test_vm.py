@@ -154,6 +154,10 @@ def test_the_package_from_install_to_purge(package, guest, sites):
                  "members": [{"cluster": site, "namespaces": ["shop"]} for site in ADDRESSES]}}))
 
     guest.run(f"starling export shop/{HOST} --port 8080 {ANSWER}")
+    guest.write("/etc/starling/services.yaml", {"services": [{
+        "namespace": "shop", "name": "filed", "ports": [{"port": 8080}],
+        "endpoints": [{"address": ADDRESSES[HOST]}], "export": {"slice": "blue"}}]})
+    wait(lambda: fetches(guest, OTHER, HOST, "filed.shop.svc.slice.local"), "the export of the services file")
 
     guest.write("/etc/resolv.conf", "nameserver 127.0.0.2\n")
     assert not fetches(guest, HOST, OTHER)
