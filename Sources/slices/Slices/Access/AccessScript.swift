@@ -206,6 +206,7 @@ public struct AccessScript: Hashable, Sendable {
       out +=
         "meta l4proto \(port.transport.rawValue.lowercased()) \(dialled) \(port.port) "
     }
+    if permit.isPing { out += "meta l4proto \(part.family == .v4 ? "icmp" : "icmpv6") " }
     guard let group = permit.group else { return [out] }
     return setNames(of: group, part).map { "\(part.ip) saddr @\($0) \(out)" }
   }

@@ -30,7 +30,7 @@ struct DestinationTable {
   }
 
   /// - Parameter sharesTarget: the endpoint's real address also has ports of another service. A rule for all ports then
-  ///   means only these.
+  ///   means only these, and ping.
   /// - Returns: whether it fitted within `limit` bytes.
   mutating func add(
     _ address: IPAddress, of service: ServiceName, _ ports: [ServicePort],
@@ -70,10 +70,13 @@ struct DestinationTable {
         ? kind.ports.map { PolicyPort(port: Int($0.port), transport: $0.transport) } : []
       let ports = rule.ports.isEmpty ? own : rule.ports
       guard !ports.isEmpty else { return [permit] }
-      return ports.flatMap { $0.dialled(among: kind.ports) }.map {
+      var ping = permit
+      ping.isPing = true
+      let dialled = ports.flatMap { $0.dialled(among: kind.ports) }.map {
         permit.port = $0
         return permit
       }
+      return rule.ports.isEmpty ? dialled + [ping] : dialled
     }
   }
 }
