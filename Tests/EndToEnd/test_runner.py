@@ -10,6 +10,7 @@ import tree
 from lab.clusters import eventually
 from runner.__main__ import summarise
 from runner.run import Run
+from runner.tiers import Tiers
 
 
 @pytest.fixture
@@ -62,6 +63,14 @@ def test_a_known_fault_is_named_and_passes_a_strict_run(run, capfd):
     source = "def test_a(): pass\n@pytest.mark.xfail(reason='it drops packets')\ndef test_b(): assert False"
     assert start_pytest(run, "hosts", source).wait() and summarise(run, is_strict=True)
     assert "known fault: it drops packets" in capfd.readouterr().out
+
+
+def test_a_part_runs_the_given_programs_and_builds_none(run, tmp_path):
+    (tmp_path / "starling-fuzz").write_text('#!/bin/sh\necho "given $*"\n')
+    (tmp_path / "starling-fuzz").chmod(0o755)
+    Tiers(run, has_clusters=False, swift_filter=None, programs=tmp_path).fuzzer()
+    assert [(stage.name, stage.has_passed) for stage in run.stages] == [("fuzzer", True)]
+    assert (run.folder / "fuzzer.log").read_text() == "given --minutes 1\n"
 
 
 def test_each_test_is_in_one_part_and_those_that_share_a_lab_stay_together(run):

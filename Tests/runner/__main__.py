@@ -43,14 +43,17 @@ def main() -> int:
     parser.add_argument("--parts", action="store_true")
     parser.add_argument("--strict", action="store_true")
     parser.add_argument("--filter")
+    parser.add_argument("--programs", type=pathlib.Path)
     options = parser.parse_args()
     if options.parts:
         print(*PARTS, sep="\n")
         return 0
+    if options.programs and not (options.programs / "starling").exists():
+        parser.error(f"{options.programs} has no program starling; deploy/build prints the folder")
     world.end_on_signals()
     with contextlib.closing(Run(pathlib.Path(".build/reports").absolute())) as run:
         describe_machine(run)
-        tiers = Tiers(run, machine.obstacle() is None, options.filter)
+        tiers = Tiers(run, machine.obstacle() is None, options.filter, options.programs)
         if options.part or options.tier == "all":
             tiers.use_older_programs()
             for name in [options.part] if options.part else PARTS:

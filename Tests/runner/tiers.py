@@ -37,6 +37,8 @@ class Tiers:
     run: Run
     has_clusters: bool
     swift_filter: str | None
+    programs: pathlib.Path | None = None
+    """The programs to test in place of each part's own build. The Swift tests and the mutants still have theirs."""
 
     def usual(self) -> None:
         self._gate(*USUAL, has_api_servers=False)
@@ -106,7 +108,9 @@ class Tiers:
         seeds.wait(SWIFT_SILENCE_SECONDS)
 
     def _build(self, *words: str, folder: pathlib.Path = QUICK_BUILD) -> bool:
-        self.run.environment["STARLING_BIN"] = str(folder.absolute())
+        self.run.environment["STARLING_BIN"] = str((self.programs or folder).absolute())
+        if self.programs and "--tests" not in words:
+            return True
         return self.run.start("build", "deploy/build", *words, shows_all=True).wait()
 
     def _swift(self, name: str, skipped: str, *in_front: str) -> Stage:
