@@ -1,0 +1,56 @@
+"""Installed programs run the tour on a machine that has no clone, no build folder and no Swift."""
+
+import pathlib
+import platform
+import shutil
+import subprocess
+
+import pytest
+
+from artifacts import debian, images
+from lab import guides, needs
+
+pytestmark = pytest.mark.slow
+
+# What is installed ends with the test.
+WRITABLE = """
+mkdir /run/usr /run/work
+mount -t overlay -o lowerdir=/usr,upperdir=/run/usr,workdir=/run/work none /usr
+"""
+ALONE = """
+cd /run/home
+for folder in /run/clone "$CLONE" {toolchain}; do mount -t tmpfs none $folder; done
+[ "$(command -v starling starlingd | xargs)" = "{folder}/starling {folder}/starlingd" ]
+"""
+
+
+def run_tour(install, folder, **folders):
+    needs.other_users()
+    needs.programs("swiftc")
+    runtime = pathlib.Path(shutil.which("swiftc")).resolve().parents[1] / "lib" / "swift"
+    alone = ALONE.format(toolchain=runtime, folder=folder)
+    output = guides.run_isolated(WRITABLE + install + alone + guides.tour(), folders=folders)
+    assert "hello from eu\n" in output
+
+
+def test_from_the_package(tmp_path, monkeypatch):
+    needs.programs("clang", "nm", "strip", "dpkg")
+    needs.success("read licenses", "dpkg-query", "--status", "icu-devtools", "libyaml-0-2")
+    # dpkg-deb(1). To pack and unpack a program of the quick build takes minutes.
+    monkeypatch.setenv("DPKG_DEB_COMPRESSOR_TYPE", "none")
+    architecture = images.ARCHITECTURES[platform.machine()]
+    package = debian.build(tmp_path, architecture, images.version(), "A <a@example.org>", 0)
+    install = f"cp -a /run/dpkg /var/lib\ndpkg --log=/dev/null --no-triggers --install /run/files/{package.name}\n"
+    run_tour(install, "/usr/bin", dpkg="/var/lib/dpkg", files=tmp_path)
+
+
+def test_from_a_git_url():
+    """The build is the one that this test is given."""
+    needs.success("find the repository", "git", "-C", str(guides.ROOT), "rev-parse", "HEAD")
+    history = subprocess.check_output(["git", "rev-parse", "--absolute-git-dir"], cwd=guides.ROOT, text=True).strip()
+    build = """
+cd /run/home && URL=file:///run/history
+deploy/build() { [ -x deploy/build ] && echo /run/clone/.build/release; }
+"""
+    install = build + guides.script("docs/guides/install.md", "The programs") + "rm -r /run/home/starling\n"
+    run_tour(install, "/usr/local/bin", history=history)
