@@ -9,6 +9,7 @@ import argparse
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -17,21 +18,7 @@ import tempfile
 from mutants import MUTANTS
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# The folder and the dependencies of each target that the simulator needs, as in Package.swift.
-CORES = {
-    "Base": ("support", []),
-    "Membership": ("agreement", ["Base"]),
-    "SetReconciliation": ("agreement", ["Base"]),
-    "Replication": ("agreement", ["Base", "SetReconciliation"]),
-    "Peer": ("agreement", ["Membership", "Slices"]),
-    "Slices": ("slices", ["Replication"]),
-    "Naming": ("slices", ["Slices"]),
-    "Controller": ("slices", ["Naming", "Peer", "Tunnel"]),
-    "Tunnel": ("datapath", ["Base"]),
-    "Standalone": ("datapath", ["Controller"]),
-    "Kubernetes": ("kubernetes", ["Slices"]),
-    "Operator": ("kubernetes", ["Controller", "Kubernetes"]),
-}
+SIMULATOR = ROOT / "Simulations/Simulator"
 SWITCH = """
 #if canImport(Glibc)
   import Glibc
@@ -71,12 +58,23 @@ import ArgumentParser
 """
 
 
+def targets() -> dict[pathlib.Path, list[str]]:
+    """Returns the folders of the simulator and of the modules that it needs, each with the modules that it imports."""
+    modules = {folder.name: folder for folder in ROOT.glob("Sources/*/*/")}
+    found: dict[pathlib.Path, list[str]] = {}
+    waiting = [SIMULATOR]
+    while waiting:
+        if (folder := waiting.pop()) not in found:
+            text = "".join(path.read_text() for path in folder.rglob("*.swift"))
+            found[folder] = sorted(modules.keys() & re.findall(r"^(?:\w+ )?import (\w+)$", text, re.M))
+            waiting += [modules[name] for name in found[folder]]
+    return found
+
+
 def manifest() -> str:
-    targets = [(name, f"Sources/{folder}/{name}", needs) for name, (folder, needs) in CORES.items()]
-    targets.append(("Simulator", "Simulations/Simulator", list(CORES)))
     lines = [
-        f'    .target(name: "{name}", dependencies: {json.dumps(needs)}, path: "{path}", swiftSettings: settings),'
-        for name, path, needs in targets]
+        f'    .target(name: "{folder.name}", dependencies: {json.dumps(needs)}, path: "{folder.relative_to(ROOT)}", '
+        "swiftSettings: settings)," for folder, needs in sorted(targets().items())]
     return MANIFEST.replace("TARGETS", "\n".join(lines))
 
 
@@ -94,8 +92,7 @@ def synchronise(work: pathlib.Path, files: dict[str, str]) -> None:
 
 def plant(work):
     """Copies the sources and applies all bugs; stops where one does not fit any more."""
-    folders = [f"Sources/{folder}/{name}" for name, (folder, _) in CORES.items()] + ["Simulations/Simulator"]
-    paths = [path for folder in folders for path in (ROOT / folder).rglob("*.swift")]
+    paths = [path for folder in targets() for path in folder.rglob("*.swift")]
     paths.append(ROOT / "Simulations/starling-sim/Swarm.swift")
     files = {str(path.relative_to(ROOT)): path.read_text() for path in paths}
     files["Simulations/starling-sim/StarlingSim.swift"] = TOOL

@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 import subprocess
 import sys
 import tempfile
@@ -16,6 +17,15 @@ class Mutants(unittest.TestCase):
             plant = f"import pathlib, run; run.plant(pathlib.Path({work!r}))"
             done = subprocess.run([sys.executable, "-Bc", plant], cwd=FOLDER, capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
+
+    def test_the_copy_has_every_module_that_it_imports(self):
+        with tempfile.TemporaryDirectory() as work:
+            plant = f"import pathlib, run; run.plant(pathlib.Path({work!r}))"
+            subprocess.run([sys.executable, "-Bc", plant], cwd=FOLDER, check=True)
+            text = "".join(path.read_text() for path in pathlib.Path(work).glob("*/**/*.swift"))
+            declared = re.findall(r'name: "(\w+)"', pathlib.Path(work, "Package.swift").read_text())
+        imported = set(re.findall(r"\bimport (\w+)$", text, re.M))
+        self.assertEqual(imported - {*declared}, {"Darwin", "Dispatch", "Glibc", "Synchronization"})
 
     def test_the_parts_have_every_mutant_once_and_each_the_control(self):
         show = "import run; print([len(run.MUTANTS), *(run.part(f'{index}/3') for index in (1, 2, 3))])"
