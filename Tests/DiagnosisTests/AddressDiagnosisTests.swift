@@ -65,6 +65,19 @@ import Testing
     #expect(findings.isEmpty == (code != .tunnelDown))
   }
 
+  @Test mutating func twoSitesBehindOneRouterNeedNoOpenPortButBetweenThem() {
+    publish("192.168.1.2", at: 1)
+    publish("192.168.1.3", at: 2)
+    members[0].report?.heardAt = ["b": "203.0.113.2:7946", "c": "203.0.113.2:1024"]
+    members[1].report?.heardAt = ["a": "203.0.113.1:7946", "c": "192.168.1.3:7946"]
+    members[2].report?.heardAt = ["a": "203.0.113.1:7946", "b": "192.168.1.2:7946"]
+    members[1].report?.observedAt = ["192.168.1.2:7946", "203.0.113.2:7946"]
+    for other in ["b", "c"] { members[0].report?.fail(.gossipTCPBlocked, to: other) }
+    #expect(found == [])
+    members[1].report?.fail(.gossipTCPBlocked, to: "c")
+    #expect(found == ["GossipTCPBlocked c"])
+  }
+
   @Test mutating func sitesBehindNATNeedNoOpenPort() {
     publish("192.168.1.2", at: 1)
     publish("192.168.2.2", at: 2)

@@ -1,6 +1,7 @@
 """Tunnels between real peers behind NATs, on slow lines, and through routers that mishandle packets."""
 
 import concurrent.futures
+import json
 import socket
 import time
 
@@ -162,6 +163,33 @@ def test_ipv6_packets_cross_a_path_that_is_too_narrow_for_them(net):
             client.sendto(bytes(1_200), (a.lookup(kind="AAAA"), PORT))
             return len(client.recv(2_000)) == 1_200
     eventually(echoes, WAIT_SECONDS, "a large datagram comes back", 0.1)
+
+
+def blocked_ports(site):
+    findings = json.loads(site.cli("doctor", "-o", "json", check=False).stdout)["findings"]
+    return [(one["code"], one["cluster"]) for one in findings if one["code"].endswith("Blocked")]
+
+
+@pytest.mark.slow
+def test_doctor_blames_no_firewall_for_two_sites_behind_one_router(net):
+    a, router = net.site("a"), net.router("r")
+    b, c = net.site("b", router), net.site("c", router)
+    c.offer()
+    net.form()
+    wait_for_way(b, c, "udp")
+    a.wait_for_answer()
+    assert blocked_ports(a) == []
+    add_filter(c.node, "tcp dport 7946 ct state new drop", "input")
+    assert blocked_ports(a) == [("GossipTCPBlocked", "c")]
+
+
+@pytest.mark.slow
+def test_doctor_blames_no_firewall_for_a_slow_line(net):
+    a, b = net.site("a"), net.site("b", delay=0.85)
+    b.offer()
+    net.form()
+    eventually(lambda: a.request(timeout=10), WAIT_SECONDS, "an answer")
+    assert blocked_ports(a) == []
 
 
 @pytest.mark.full

@@ -48,10 +48,17 @@ struct FailedPaths {
       }
     case .pathMTULow: false
     // A site behind NAT works over the connections that it opens.
-    case .gossipTCPBlocked: hidden.contains(other) || lackCommonFamily(one, other)
+    case .gossipTCPBlocked: isHidden(other, from: one) || lackCommonFamily(one, other)
     // A relay is the normal way between two sites behind NAT, or of different IP families.
-    default: hidden.contains(one) && hidden.contains(other) || lackCommonFamily(one, other)
+    default:
+      isHidden(one, from: other) && isHidden(other, from: one) || lackCommonFamily(one, other)
     }
+  }
+
+  private func isHidden(_ cluster: String, from caller: String) -> Bool {
+    hidden.contains(cluster)
+      || SiteAddresses(of: clusters[cluster] ?? [], heardBy: clusters[caller] ?? []).fault
+        == .behindNAT
   }
 
   /// Whether two clusters publish only addresses, and none of the same IP family.

@@ -64,6 +64,17 @@ struct SiteAddresses {
     missing = Set(peers.flatMap { ($0.report?.missingAddresses ?? []).prefix(256) })
   }
 
+  /// Takes addresses of a cluster's peers, and the evidence of some witnesses alone. A site's neighbours behind its
+  /// router hear it from another address than all others do.
+  init(of peers: [FleetDiagnosis.Member], heardBy witnesses: [FleetDiagnosis.Member]) {
+    let unobserved = peers.map { peer in
+      var copy = peer
+      copy.report?.observedAt = []
+      return copy
+    }
+    self.init(peers.flatMap(\.addresses), of: unobserved, among: witnesses)
+  }
+
   private func fault(of text: String) -> Fault? {
     guard let address = IPEndpoint(text)?.address, !sources.contains(address) else { return nil }
     func isIn(_ ranges: String...) -> Bool {

@@ -59,7 +59,8 @@ package struct HostExamination: Sendable {
     for family in Set(slices.map(\.cidr.network.family)) {
       let text = try? await CommandRunner.run("ip", ["-j", family == .v4 ? "-4" : "-6", "route"])
       out[family] = (try? JSON(parsing: text ?? ""))?.array?.filter {
-        $0["protocol"]?.string != "\(GuardRules.hostOwner)"
+        // The `ip` of Debian 13 has a name for that number (`RTPROT_OVN` in `linux/rtnetlink.h`).
+        !["\(GuardRules.hostOwner)", "ovn"].contains($0["protocol"]?.string)
       }
     }
     return out

@@ -215,6 +215,9 @@ struct Examiner: Sendable {
     return out
   }
 
+  /// An echo and a connection take one round trip each. With one limit, a slow path does not pass for one without TCP.
+  private static let probeTimeout: Duration = .seconds(2)
+
   private func gossipFailures() async -> [(FindingCode, String)] {
     // A site behind a proxy has no direct paths on purpose.
     guard configuration.proxy == nil else { return [] }
@@ -228,7 +231,7 @@ struct Examiner: Sendable {
     return await clusters.shuffled().prefix(Self.probedClusters).concurrentMap {
       peers -> [(FindingCode, String)] in
       let ids = peers.map(\.id)
-      async let echoes = ids.concurrentMap { await engine.echoes($0, timeout: .seconds(2)) }
+      async let echoes = ids.concurrentMap { await engine.echoes($0, timeout: Self.probeTimeout) }
       let outcome = await contact(ids)
       var out: [FindingCode] = await echoes.contains(true) ? [] : [.gossipUDPBlocked]
       if outcome != .accepted { out.append(.gossipTCPBlocked) }
@@ -241,7 +244,9 @@ struct Examiner: Sendable {
     guard configuration.proxy == nil else { return .notTried }
     let endpoints = await nodes.concurrentMap { await engine.resolvedEndpoints(of: $0) }
     let outcomes = await Set(endpoints.joined()).concurrentMap { endpoint -> Silence.Contact in
-      guard let problem = await Prober().connect(endpoint) else { return .accepted }
+      guard let problem = await Prober(timeout: Self.probeTimeout).connect(endpoint) else {
+        return .accepted
+      }
       return problem == .refused ? .refused : .noAnswer
     }
     return outcomes.min() ?? .notTried
