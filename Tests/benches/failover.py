@@ -183,12 +183,12 @@ def main(options: argparse.Namespace) -> Figures:
     world.end_on_signals()
     parts, results = [options.only] if options.only else PARTS, Results()
     with _output_on_standard_error():
-        if {"planned", "power"}.intersection(parts):
-            with world.started([Traits("eu", nodes=3), Traits("us")]) as lab:
-                disruptions.install_beside_the_control_plane(lab)
-                for name, run in (("planned", planned_events), ("power", power_losses)):
-                    if name in parts:
-                        run(lab, results)
+        # Each has its own clusters: the planned events move a peer to the node that never loses power.
+        for name, run in (("planned", planned_events), ("power", power_losses)):
+            if name in parts:
+                with world.started([Traits("eu", nodes=3), Traits("us")]) as lab:
+                    disruptions.install_beside_the_control_plane(lab)
+                    run(lab, results)
         if "exports" in parts:
             with world.started([Traits("eu"), Traits("us"), Traits("asia")]) as lab:
                 contexts = [f"--context={name}" for name in lab.clusters]
