@@ -81,12 +81,19 @@ import Testing
     #expect(demoted == [])
   }
 
-  @Test mutating func aPeerThatIsCutOffDemotesNoCluster() {
-    hear(for: .seconds(600))
+  @Test mutating func aPeerThatIsCutOffDemotesAllClustersAndTakesThemBackTogether() throws {
+    hear(for: .seconds(14))
     #expect(demoted == [])
+    hear(for: .seconds(1))
+    #expect(demoted == ["b", "c"])
+    #expect(try world.answers() == ["b", "c"])
     // It finds the others again one by one.
-    hear("b", for: .seconds(5))
+    hear("b", for: .seconds(4))
+    #expect(demoted == ["b", "c"])
+    hear("b", for: .seconds(1))
     #expect(demoted == [])
+    hear("b", for: .seconds(10))
+    #expect(demoted == ["c"])
   }
 
   @Test mutating func theLastOtherClusterIsDemotedToo() {

@@ -65,13 +65,11 @@ struct ProgressRule {
     let hasChoice = knowsSlice(client, faults) && offers(moving).contains(where: followed.contains)
     let others = world.clusters.indices.filter { $0 != client }
     let silent = others.filter { !faults.areLinked(client, $0) }
-    // `docs/guides/traffic.md`: a cluster that loses several others at once, and has none left, demotes none.
-    let demotes = silent.count == 1 || silent.count < others.count
     let failure = world.clients[client].failure(calling: moving, among: world.clusters) { address in
       guard let address else { return !hasChoice }
       let owner = owner(of: address) ?? client
       if followed.contains(owner) { return !hasChoice && !havePodsGone }
-      let isAvoidable = !canCarry(client, owner, faults) || (demotes && silent.contains(owner))
+      let isAvoidable = !canCarry(client, owner, faults) || silent.contains(owner)
       return !(hasChoice && isAvoidable)
     }
     guard let failure else { return }

@@ -7,7 +7,7 @@ struct SilenceTracker: Sendable {
   /// How long a demotion outlasts the silence. A peer is heard before it has read and published its present endpoints.
   static let probation: Duration = .seconds(5)
 
-  var demoted: Set<String> { silent.union(probations.keys) }
+  var demoted: Set<String> { silent.union(probations.keys).union(lostTogether) }
 
   private var silent: Set<String> = []
   /// The end of the demotion of each cluster that is heard again.
@@ -17,9 +17,14 @@ struct SilenceTracker: Sendable {
   /// The time until which each inherited demotion ends only by an answer to this peer's own probe. A new process learns of
   /// members from others, and takes a dead one for alive at first.
   private var doubts: [String: Instant] = [:]
+  /// The clusters that are demoted because this peer is cut off.
+  private var lostTogether: Set<String> = []
+  /// The time at which that demotion begins, or else ends.
+  private var turn: Instant?
 
   var nextDeadline: Instant {
-    (Array(deadlines.values) + doubts.values + probations.values).min() ?? .distantFuture
+    (Array(deadlines.values) + doubts.values + probations.values + [turn ?? .distantFuture]).min()
+      ?? .distantFuture
   }
 
   /// Follows the clusters that gossip hears.
@@ -38,13 +43,24 @@ struct SilenceTracker: Sendable {
     probations = probations.filter { now < $0.value }
     silent = silent.union(inherited).intersection(unheard)
     let waiting = unheard.subtracting(silent)
-    // If several clusters fall silent and none is left, the likely cause is here. The silence of one cluster is ambiguous,
-    // and its endpoints are out of date either way.
+    // If several clusters fall silent and none is left, the likely cause is here.
     let isCutOff = waiting.count > 1 && unheard == others
+    follow(isCutOff ? waiting : [], now: now)
     deadlines = (isCutOff ? [] : waiting).reduce(into: [:]) { [deadlines] next, cluster in
       next[cluster] = deadlines[cluster] ?? now + Self.patience
     }
     silent.formUnion(deadlines.filter { $0.value <= now }.keys)
     deadlines = deadlines.filter { $0.value > now }
+  }
+
+  /// The endpoints of all other clusters are out of date for a peer that is cut off, so its own come first. The others are
+  /// demoted and return together, because the order in which gossip finds them again must not move traffic among them.
+  private mutating func follow(_ lost: Set<String>, now: Instant) {
+    guard lost.isEmpty != lostTogether.isEmpty else {
+      (lostTogether, turn) = (lost, nil)
+      return
+    }
+    let due = turn ?? now + (lost.isEmpty ? Self.probation : Self.patience)
+    (lostTogether, turn) = due <= now ? (lost, nil) : (lostTogether, due)
   }
 }
