@@ -187,6 +187,18 @@ private struct SpreadWorld {
     #expect(spread.run(for: 92) == 1 && spread.published?.pods == .failing)
   }
 
+  @Test(arguments: [(0, 2, 2), (2, 0, 1)])
+  func aBlockedRolloutFollowsALaterMinimum(first: Int, later: Int, count: Int) throws {
+    var spread = try SpreadWorld { $0.perCluster = first...9 }
+    spread.own.rollout = .init(oldPods: 2, maxUnavailable: 0, isBlocked: true)
+    #expect(spread.run(for: 120) == 2)
+    var manifest = try #require(try SliceManifest(named: "blue", in: spread.world.registers))
+    manifest.spreads[0].perCluster = later...9
+    spread.world.apply(try SlicePlan(applying: manifest, to: spread.world.registers).writes)
+    for cluster in ["b", "c"] { spread.report(cluster, ready: 3, share: 3) }
+    #expect(spread.run(for: 30) == count)
+  }
+
   @Test func aCrashLoopFailsAlthoughItsPodsAreReadyNowAndThen() throws {
     var spread = try SpreadWorld()
     for _ in 0..<6 {

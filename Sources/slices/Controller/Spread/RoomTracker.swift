@@ -26,6 +26,8 @@ struct RoomTracker: Sendable {
   private var previous: LocalDeployment?
   /// The revision of the rollout under way.
   private var revision: String?
+  /// The count when the rollout was found blocked, and the fewest Pods that stay whatever the spread's minimum is.
+  private var blocked: (replicas: Int, least: Int)?
   private var shortSince: Instant?
   private var movedAt = Instant.zero
   private var completedAt: Instant?
@@ -87,10 +89,13 @@ struct RoomTracker: Sendable {
     isSurgeFailing =
       surgeLimit != nil && rollout.hasUnreadyPods
       && waits.hasPassed(stalledAt + workload.readyDelay)
-    guard surgeLimit == nil, rollout.isBlocked, isStalled else { return }
-    let mayEmpty = rolloutLimit != nil && !workload.hasOutsideClients
-    let least = max(spread.perCluster.lowerBound, mayEmpty ? 0 : 1)
-    surgeLimit = workload.replicas - (workload.replicas > least ? 1 : 0)
+    if surgeLimit == nil, rollout.isBlocked, isStalled {
+      let mayEmpty = rolloutLimit != nil && !workload.hasOutsideClients
+      blocked = (workload.replicas, mayEmpty ? 0 : 1)
+    }
+    guard let (replicas, least) = blocked else { return }
+    // The minimum can change while the replacement starts elsewhere.
+    surgeLimit = replicas - (replicas > max(spread.perCluster.lowerBound, least) ? 1 : 0)
   }
 
   private mutating func release(_ waits: inout Waits) {
@@ -102,6 +107,6 @@ struct RoomTracker: Sendable {
 
   private mutating func lift(now: Instant) {
     if let rolloutLimit { retry = (rolloutLimit, now + Self.retryTime) }
-    (rolloutLimit, surgeLimit) = (nil, nil)
+    (rolloutLimit, surgeLimit, blocked) = (nil, nil, nil)
   }
 }
