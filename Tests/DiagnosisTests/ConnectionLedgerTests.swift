@@ -53,6 +53,19 @@ import Testing
     return CallDiagnosis([member], view: world.view).completing(found)
   }
 
+  @Test mutating func theCountsOfADeletedServiceEndSoonerThanThoseOfAnIdleOne() throws {
+    run(1, [.answered: 1])
+    run(600, [:])
+    #expect(ledger.totals.count == 1)
+    run(1, [.answered: 1])
+    world = ClusterWorld()
+    try world.apply("blue", "shop")
+    run(100, [:])
+    #expect(ledger.totals.count == 1)
+    run(81, [:])
+    #expect(ledger.totals.isEmpty)
+  }
+
   @Test mutating func onlyLastingFailuresAreAFinding() {
     run(60, [.answered: 1_000, .refused: 1])
     run(5, [.unanswered: 50])

@@ -33,6 +33,8 @@ public struct ConnectionLedger: Sendable {
   static let routeLimit = 5_000
   /// A route without a connection for so long is forgotten.
   private static let idleTime: Duration = .seconds(3_600)
+  /// The same for a service that is no longer exported: the time for a last scrape.
+  private static let deletedTime: Duration = .seconds(120)
 
   /// The connections that no route has counted.
   public private(set) var dropped: Int64 = 0
@@ -142,7 +144,10 @@ public struct ConnectionLedger: Sendable {
   private mutating func sweep(_ view: ClustersetView, now: Instant) {
     guard sweptAt + .seconds(60) <= now else { return }
     sweptAt = now
-    routes = routes.filter { now < $0.value.lastAt + Self.idleTime }
+    routes = routes.filter { route, history in
+      let isDeleted = route.service.map { view.slices[route.slice]?.service($0) == nil } ?? false
+      return now < history.lastAt + (isDeleted ? Self.deletedTime : Self.idleTime)
+    }
     buffers = buffers.filter { view.slices[$0.key]?.member(cluster) != nil }
   }
 
