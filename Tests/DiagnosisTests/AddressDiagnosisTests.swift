@@ -65,6 +65,14 @@ import Testing
     #expect(findings.isEmpty == (code != .tunnelDown))
   }
 
+  @Test mutating func aForwardedGatewayPortThatFailsIsReported() {
+    publish("192.168.1.2", at: 1)
+    publish("192.168.2.2", at: 2)
+    members[2].gateways = ["0": ["203.0.113.3:7900"]]
+    members[1].report?.fail(.tunnelDetour, to: "c")
+    #expect(found == ["TunnelDetour c"])
+  }
+
   @Test mutating func twoSitesBehindOneRouterNeedNoOpenPortButBetweenThem() {
     publish("192.168.1.2", at: 1)
     publish("192.168.1.3", at: 2)

@@ -64,7 +64,7 @@ struct SiteAddresses {
     missing = Set(peers.flatMap { ($0.report?.missingAddresses ?? []).prefix(256) })
   }
 
-  /// Takes addresses of a cluster's peers, and the evidence of some witnesses alone. A site's neighbours behind its
+  /// Takes all addresses of a cluster, and the evidence of some witnesses alone. A site's neighbours behind its
   /// router hear it from another address than all others do.
   init(of peers: [FleetDiagnosis.Member], heardBy witnesses: [FleetDiagnosis.Member]) {
     let unobserved = peers.map { peer in
@@ -72,7 +72,8 @@ struct SiteAddresses {
       copy.report?.observedAt = []
       return copy
     }
-    self.init(peers.flatMap(\.addresses), of: unobserved, among: witnesses)
+    let all = peers.flatMap { $0.gateways.values.joined() + $0.addresses }
+    self.init(all, of: unobserved, among: witnesses)
   }
 
   private func fault(of text: String) -> Fault? {
