@@ -14,6 +14,7 @@ private final class SealedLink {
   private var sender: SealedSessions
   private var receiver: SealedSessions
   private var now = Instant.zero
+  private var answeredAt = Instant.zero
   private(set) var recorded: [[UInt8]] = []
 
   private let hostile = IPEndpoint(IPAddress(v4: 0x0a00_0009), port: 9)
@@ -48,9 +49,19 @@ private final class SealedLink {
     recorded += out.map(\.bytes)
   }
 
+  /// The sender rations its datagrams to an address that has been silent for long (`AddressBudget`).
+  private func answerIfDue() {
+    guard now - answeredAt > .seconds(60) else { return }
+    answeredAt = now
+    var (out, replies) = ([OutgoingDatagram](), [OutgoingDatagram]())
+    receiver.seal([4], to: Samples.admin.nodeID, at: [honest], now: now, into: &out)
+    for datagram in out { _ = sender.open(datagram.bytes, from: honest, now: now, into: &replies) }
+  }
+
   func take(_ input: [UInt8]) {
     // As fast as a source may send what does not open.
     now = now + .milliseconds(2)
+    answerIfDue()
     var out: [OutgoingDatagram] = []
     _ = receiver.open(input, from: hostile, now: now, into: &out)
     guard !input.isEmpty, input.count <= SealedFormat.maximumMessage else { return }
