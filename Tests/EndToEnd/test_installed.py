@@ -2,6 +2,7 @@
 
 import pathlib
 import platform
+import shlex
 import shutil
 import subprocess
 
@@ -16,10 +17,11 @@ pytestmark = pytest.mark.slow
 WRITABLE = """
 mkdir /run/usr /run/work
 mount -t overlay -o lowerdir=/usr,upperdir=/run/usr,workdir=/run/work none /usr
+rm -f /usr/local/bin/starling /usr/local/bin/starlingd
 """
 ALONE = """
 cd /run/home
-for folder in /run/clone "$CLONE" {toolchain}; do mount -t tmpfs none $folder; done
+for folder in /run/clone "$CLONE" {toolchain}; do [ ! -d "$folder" ] || mount -t tmpfs none "$folder"; done
 [ "$(command -v starling starlingd | xargs)" = "{folder}/starling {folder}/starlingd" ]
 """
 
@@ -28,7 +30,7 @@ def run_tour(install, folder, **folders):
     needs.other_users()
     needs.programs("swiftc")
     runtime = pathlib.Path(shutil.which("swiftc")).resolve().parents[1] / "lib" / "swift"
-    alone = ALONE.format(toolchain=runtime, folder=folder)
+    alone = ALONE.format(toolchain=shlex.quote(str(runtime)), folder=folder)
     output = guides.run_isolated(WRITABLE + install + alone + guides.tour(), folders=folders)
     assert "hello from eu\n" in output
 
@@ -47,9 +49,11 @@ def test_from_the_package(tmp_path, monkeypatch):
 def test_from_a_git_url():
     """The build is the one that this test is given."""
     needs.success("find the repository", "git", "-C", str(guides.ROOT), "rev-parse", "HEAD")
-    history = subprocess.check_output(["git", "rev-parse", "--absolute-git-dir"], cwd=guides.ROOT, text=True).strip()
+    question = ["git", "rev-parse", "--path-format=absolute", "--git-common-dir"]
+    history = subprocess.check_output(question, cwd=guides.ROOT, text=True).strip()
     build = """
 cd /run/home && URL=file:///run/history
+git config --global safe.directory /run/history
 deploy/build() { [ -x deploy/build ] && echo /run/clone/.build/release; }
 """
     install = build + guides.script("docs/guides/install.md", "The programs") + "rm -r /run/home/starling\n"
