@@ -153,7 +153,6 @@ def test_a_cluster_ip_loses_its_last_pod_and_gets_a_new_one(twins):
 
 
 @pytest.mark.slow
-@pytest.mark.xfail(raises=WorseOff, reason="without a local Pod, clients outside of the slice wait and are not refused")
 def test_without_a_pod_outside_clients_are_refused_at_once(twins):
     with twins.calls(["outsider"], ["new"]) as calls:
         twins.here.scale(0)
