@@ -17,7 +17,7 @@ struct RoomTracker: Sendable {
   private(set) var ceiling: Int?
   /// The highest count until the rollout is over.
   private(set) var rolloutLimit: Int?
-  /// The count that leaves room for a new Pod, if the rollout may end no old one first. It is set once for each rollout, so
+  /// The count that leaves room for a new Pod, if the rollout may end no old one first. It frees one place for each rollout, so
   /// a version that fits nowhere does not empty the cluster.
   private(set) var surgeLimit: Int?
   /// True if the Pod for which `surgeLimit` made room does not get ready.
