@@ -187,11 +187,16 @@ private struct SpreadWorld {
     #expect(spread.run(for: 92) == 1 && spread.published?.pods == .failing)
   }
 
-  @Test(arguments: [(0, 2, 2), (2, 0, 1)])
-  func aBlockedRolloutFollowsALaterMinimum(first: Int, later: Int, count: Int) throws {
+  @Test(arguments: [(0, 2, 2), (2, 0, 1)], [false, true])
+  func aBlockedRolloutFollowsALaterMinimum(counts: (Int, Int, Int), restarts: Bool) throws {
+    let (first, later, count) = counts
     var spread = try SpreadWorld { $0.perCluster = first...9 }
     spread.own.rollout = .init(oldPods: 2, maxUnavailable: 0, isBlocked: true)
     #expect(spread.run(for: 120) == 2)
+    if restarts {
+      spread.world.restart()
+      #expect(spread.run(for: 1) == 2)
+    }
     var manifest = try #require(try SliceManifest(named: "blue", in: spread.world.registers))
     manifest.spreads[0].perCluster = later...9
     spread.world.apply(try SlicePlan(applying: manifest, to: spread.world.registers).writes)

@@ -76,7 +76,12 @@ struct RoomTracker: Sendable {
     guard workload.state == .scaling, !(rollout.isOverdue && rollout.hasUnreadyPods) else {
       return lift(now: waits.now)
     }
-    if previous == nil, published?.pods == .blocked { surgeLimit = published?.working }
+    if previous == nil, published?.pods == .blocked, let working = published?.working {
+      // The report does not say whether the minimum kept the Pod. Then the rollout would still be blocked at that count.
+      let hasKept =
+        rollout.isBlocked && workload.replicas <= working && working <= spread.perCluster.lowerBound
+      (surgeLimit, blocked) = (working, (working + (hasKept ? 0 : 1), min(working, 1)))
+    }
     let stalledAt = movedAt + spread.pendingAfter.duration
     let isStalled = waits.hasPassed(stalledAt)
     let isNew = exchange(&revision, with: rollout.revision) != rollout.revision
