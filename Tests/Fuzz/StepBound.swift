@@ -18,12 +18,14 @@ struct StepBound {
 
   func allowed(_ bytes: Int) -> Int { bytes * perByte + constant }
 
-  /// Machine instructions that the target takes for the input; `nil` on processors other than x86-64.
+  /// Machine instructions that the target takes for the input, up to one above its bound; `nil` on processors other than
+  /// x86-64. Each costs a signal, so a million take several seconds.
   static func instructions(_ input: [UInt8], _ target: FuzzTarget) -> Int? {
     var job = { target.run(input) }
     let steps = withUnsafeMutablePointer(to: &job) { job in
       starling_count_steps(
-        { $0?.assumingMemoryBound(to: (() -> Void).self).pointee() }, job, 100_000_000)
+        { $0?.assumingMemoryBound(to: (() -> Void).self).pointee() }, job,
+        target.bound.allowed(input.count) + 1)
     }
     return steps < 0 ? nil : steps
   }

@@ -68,8 +68,9 @@ func run() throws {
     print(
       "\(target.name): \(executions) executions, 0 crashes, "
         + "\(Int(Double(executions) / seconds)) a second, seed \(arguments.seed)")
+    // The executions and the count each take minutes: their lines should be seen at once, in a file too.
+    fflush(nil)
     let isWithinBounds = report(slowest, target)
-    // Each target takes minutes: its lines should be seen when it is done, in a file too.
     fflush(nil)
     if !isWithinBounds { exit(1) }
   }
