@@ -16,7 +16,7 @@ final class SimulatedWatch {
   private let onChange: (Changes<ObjectKey>) -> Void
   private var rng: SeededGenerator
   private var open: WatchMachine.Call?
-  /// The messages on their way to the peer. They keep their order even if a pause of the process ends early.
+  /// The messages on their way to the peer. They keep their order during a pause of the process.
   private var inFlight: [WatchMachine.Input] = []
 
   /// - Parameter onChange: called after the store has changed, and with `.all` after the first list.

@@ -14,12 +14,12 @@ struct Deliveries {
 
   init(since start: Instant) { self.start = start }
 
-  /// A stream with losses can deliver long after its sender has stopped. That ends no silence.
+  /// A stream with losses can deliver long after its sender has stopped or paused. That ends no silence.
   mutating func note(_ input: Peer.Input, _ simulation: Simulation) {
-    guard case .received(let sender, _) = input,
-      simulation.indices[sender].map({ simulation.machines[$0].isUp }) == true
-    else { return }
     let now = simulation.now
+    guard case .received(let sender, _) = input, let index = simulation.indices[sender],
+      simulation.machines[index].isUp, simulation.machines[index].pausedUntil <= now
+    else { return }
     if now - latest[sender, default: start] >= Self.patience { returns[sender] = now }
     latest[sender] = now
   }

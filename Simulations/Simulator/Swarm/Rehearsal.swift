@@ -279,6 +279,8 @@ public final class Rehearsal {
 
   /// 2: after faults stop, all converge, membership included.
   private func converge() {
+    // What a pause has put off waits for its planned end, so an earlier end would wake only a part of the process.
+    simulation.run(until: simulation.machines.map(\.pausedUntil).reduce(simulation.now, max))
     simulation.heal()
     simulation.network.loss = 0
     (simulation.network.duplication, simulation.network.reordering) = (0, 0)
@@ -287,7 +289,6 @@ public final class Rehearsal {
       machine.clockOffset = .zero
       machine.tamper = nil
       machine.disk.isFull = false
-      machine.pausedUntil = min(machine.pausedUntil, simulation.now)
       simulation.restart(machine.index)
     }
     speakAgain()
