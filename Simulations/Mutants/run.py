@@ -19,6 +19,8 @@ from mutants import MUTANTS
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SIMULATOR = ROOT / "Simulations/Simulator"
+# A bug whose name begins with one of these needs only the runs of that flag.
+KINDS_OF_RUN = ("spread", "twins", "lasting")
 SWITCH = """
 #if canImport(Glibc)
   import Glibc
@@ -123,6 +125,30 @@ def part(text: str) -> list[int]:
     return [0, *range(int(index), len(MUTANTS) + 1, int(count))]
 
 
+def search(binary: pathlib.Path, number: int, *options: str) -> tuple[int | None, str]:
+    """Runs seeds with one bug until the first fails. Returns that seed, if it is known, and what has failed."""
+    run = subprocess.run([str(binary), "swarm", *options, "--until-failure", "--json"],
+                         env=dict(os.environ, STARLING_MUTANT=str(number)), capture_output=True, text=True)
+    if run.returncode not in (0, 1):
+        return None, "10: the process ended with a trap"
+    found = json.loads(run.stdout)
+    if not found["violations"]:
+        return None, ""
+    seed = int(found["failed_seeds"][0])
+    return seed, f"seed {seed}, {found['violation_sentences'][0]}"
+
+
+def judge(binary: pathlib.Path, number: int, seeds: int) -> tuple[bool, str]:
+    """Returns whether the swarm is right about a bug, and a sentence. Bug 0 is none at all: the copy has to pass."""
+    name = MUTANTS[number - 1][0] if number else "no bug"
+    kind = name.partition(":")[0]
+    only = [f"--{kind}"] if kind in KINDS_OF_RUN else []
+    seed, failure = search(binary, number, *only, "--seeds", str(seeds if number else 100))
+    if number and seed is not None and search(binary, 0, *only, "--from", str(seed), "--seeds", "1")[1]:
+        return False, f"{name}: seed {seed} fails without the bug too"
+    return bool(failure) == bool(number), f"{name}: {failure or 'nothing found'}"
+
+
 def main():
     options = argparse.ArgumentParser(description=__doc__)
     options.add_argument("--seeds", type=int, default=2000)
@@ -144,22 +170,9 @@ def main():
     for number in range(0, len(MUTANTS) + 1):
         if arguments.only is not None and number not in arguments.only:
             continue
-        # 0: no bug at all; the copy has to pass.
-        name = MUTANTS[number - 1][0] if number else "no bug"
-        run = subprocess.run(
-            [str(binary), "swarm", "--seeds", str(arguments.seeds if number else 100),
-             "--until-failure", "--json"],
-            env=dict(os.environ, STARLING_MUTANT=str(number)), capture_output=True, text=True)
-        caught = ""
-        if run.returncode > 1 or run.returncode < 0:
-            caught = "10: the process ended with a trap"
-        elif run.stdout:
-            found = json.loads(run.stdout)
-            if found["violations"]:
-                caught = f"seed {found['failed_seeds'][0]}, {found['violation_sentences'][0]}"
-        missed = bool(caught) != bool(number)
-        survivors += missed
-        print(f"{number:3} {'MISSED' if missed else 'ok':6} {name}: {caught or 'nothing found'}", flush=True)
+        is_right, sentence = judge(binary, number, arguments.seeds)
+        survivors += not is_right
+        print(f"{number:3} {'ok' if is_right else 'MISSED':6} {sentence}", flush=True)
     if not arguments.work:
         shutil.rmtree(work)
     sys.exit(1 if survivors else 0)
