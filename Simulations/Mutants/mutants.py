@@ -481,4 +481,9 @@ MUTANTS = [
         "!isReleasing && isConnected &&",
         "!isReleasing && (MUTANT ? !isConnected : isConnected) &&",
     ),
+    (
+        "lasting: the addresses that a lagging member knows end", "Sources/slices/Controller/LaggingMembers.swift",
+        "lags[slice] = found.isEmpty ? nil : found",
+        "lags[slice] = MUTANT || found.isEmpty ? nil : found",
+    ),
 ]

@@ -39,6 +39,8 @@ struct World {
   var heard: Set<String> = ["a", "b", "c"]
   /// The heard clusters whose peer is accused.
   var suspects: Set<String> = []
+  /// The heard clusters that have reported the loss of their API server.
+  var withoutAPIServer: Set<String> = []
   var hasSibling = false
   var roundTrips: [String: Duration] = [:]
   var local = LocalCluster(services: LocalServices())
@@ -200,7 +202,8 @@ struct World {
     let members = (heard.sorted() + (hasSibling ? ["a"] : [])).enumerated().map { number, cluster in
       PeerSnapshot.Member(
         id: NodeID(words: (UInt64(number), 0, 0, 0)), cluster: cluster,
-        state: suspects.contains(cluster) ? .suspect : .alive, roundTrip: roundTrips[cluster])
+        state: suspects.contains(cluster) ? .suspect : .alive, roundTrip: roundTrips[cluster],
+        hasAPIServer: !withoutAPIServer.contains(cluster))
     }
     return PeerSnapshot(
       registers: RegisterUpdate(everything ? .all : names, from: registers), version: version,

@@ -68,6 +68,15 @@ def weighted(twins):
     apply_slice(read_slice(), traffic=before["spec"].get("traffic", {}))
 
 
+def addresses_of_web(site):
+    """The slice addresses at which nodes serve the only Pod of `web`, by their agents' word."""
+    pod = site.items("pods", "-l", "app=server")[0]["status"]["podIP"]
+    return {endpoint["address"] for one in site.items("nodenetworks")
+            if one["status"].get("observedGeneration") == one["metadata"]["generation"]
+            for part in one["spec"].get("slices", []) for endpoint in part.get("endpoints", [])
+            if (endpoint["target"], endpoint.get("service")) == (pod, f"{site.namespace}/web")}
+
+
 def test_all_of_starling_is_stopped_during_a_rollout(twins):
     with twins.calls() as calls:
         with stopped(PEER, *BOTH_GATEWAYS, "daemonset/starling-node", "deployment/starling-names"):
@@ -118,6 +127,19 @@ def test_diverted_flows_stay_when_the_other_cluster_gets_more_pods(weighted):
             weighted.there.scale(count)
             weighted.there.settle(count)
             calls.wait_for_answers(count=200)
+
+
+def test_the_other_cluster_rolls_out_while_this_one_has_no_peer(weighted):
+    with stopped(PEER):
+        for _ in range(2):
+            weighted.there.kubectl("rollout", "restart", "deployment/server")
+            weighted.there.settle()
+            pod = weighted.there.items("pods", "-l", "app=server")[0]["metadata"]["name"]
+            eventually(lambda: len(addresses_of_web(weighted.there)) == 2, WAIT_SECONDS, "a successor", 0.5)
+            with weighted.calls(["member"], ["new"]) as calls:
+                calls.wait_for_answers(SERVICE, count=40)
+            assert f"there/{pod}" in {one.answer for one in calls.all}
+    eventually(lambda: len(addresses_of_web(weighted.there)) == 1, 2 * WAIT_SECONDS, "the end of the successor", 1)
 
 
 def test_diversions_end_with_the_gateways(weighted):

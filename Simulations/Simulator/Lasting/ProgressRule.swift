@@ -4,7 +4,7 @@ internal import Replication
 internal import Slices
 internal import Tunnel
 
-/// Checks invariants 31 to 34 of `Simulations/README.md`: what is still connected works, and follows changes.
+/// Checks invariants 31 to 34 and 36 of `Simulations/README.md`: what is still connected works, and follows changes.
 ///
 /// The right result follows from the Pods and from `LastingFaults`. No core is asked for it.
 struct ProgressRule {
@@ -35,6 +35,7 @@ struct ProgressRule {
         checkUnchanged(service, from: client, faults)
       }
       if faults.canAct(client) { checkChanged(from: client, faults, havePodsGone: havePodsGone) }
+      if havePodsGone { checkLagging(client, faults) }
     }
   }
 
@@ -74,6 +75,26 @@ struct ProgressRule {
     }
     guard let failure else { return }
     world.invariants.violate("31: c\(client + 1) does not follow a change of \(moving): \(failure)")
+  }
+
+  /// 36: a cluster that cannot follow another one still reaches its service, at the addresses that it knows.
+  private func checkLagging(_ client: Int, _ faults: LastingFaults) {
+    // The names of a peer that starts without its API server have addresses which the nodes' access filters lack.
+    let isAhead =
+      faults.withoutAPIServer.contains(client) && faults.restarts[client] != nil
+      && world.revision.settings.access == .enforce
+    guard !moving.isHeadless, !isAhead else { return }
+    let serving = offers(moving).filter { other in
+      other != client && faults.canAct(other) && canCarry(client, other, faults)
+        && !(faults.canAct(client) && faults.areLinked(client, other))
+        // A peer that starts does not know the addresses that have ended.
+        && faults.restarts[other] == nil
+    }
+    let failure = world.clients[client].failure(calling: moving, among: world.clusters) { address in
+      address.flatMap(owner(of:)).map(serving.contains) != true
+    }
+    guard let failure else { return }
+    world.invariants.violate("36: c\(client + 1) lags, and loses \(moving): \(failure)")
   }
 
   private func owner(of address: IPAddress) -> Int? {

@@ -95,6 +95,7 @@ public struct Controller: Sendable {
   /// The slices that have changed and were not reported in force since.
   private var awaited: Set<String> = []
   private var tracker: ReachabilityTracker
+  private var lagging = LaggingMembers()
   private var exports: ExportLedger
   private var imports: FilteredImports
   private var readiness = TunnelReadiness()
@@ -228,6 +229,7 @@ public struct Controller: Sendable {
     schedule.request(at: tracker.nextChange, now: now)
     spreads.update(observation, peer: peer, local, reachability: reachability, now: now)
     schedule.request(at: spreads.nextDeadline)
+    lagging.update(reachability, peer: peer, now: now.instant)
     imports.update(observation, delay: local.filterDelay, now: now.instant)
     schedule.request(at: imports.nextDeadline)
     gatewayHosts = GatewayHost.all(in: observation.gateway, own: local.gateways, of: cluster)
@@ -243,7 +245,7 @@ public struct Controller: Sendable {
       }
       return endPass(now: now)
     }
-    let changed = exports.update(services, local, observation, now: now.instant)
+    let changed = exports.update(services, local, observation, lagging: lagging, now: now.instant)
     if peer.standing == .confirmed { exports.forgetFormerSlices(view) }
     // An address must be on disk before any node or cluster learns of it.
     if let allocators = exports.unsavedAllocators() { effects.append(.persist(allocators)) }

@@ -92,7 +92,7 @@ public struct ClusterPlan: Sendable {
   public var reachability: [String: Reachability]
   /// The slice addresses, keyed by slice. Nodes find their own here.
   public var allocators: [String: AddressAllocator]
-  /// The endpoints to serve, including the withdrawn ones.
+  /// The endpoints to serve, including the withdrawn ones and their successors.
   public var endpoints: [ServiceName: [ExportedEndpoint]]
   /// The services whose `endpoints` may differ from those of the previous plan.
   public var changedServices: Changes<ServiceName>

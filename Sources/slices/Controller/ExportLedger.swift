@@ -6,6 +6,7 @@ internal import Slices
 /// - *Serve before publishing.* An endpoint is published as not ready until the platform serves it.
 /// - *Withdraw before ceasing to serve.* An endpoint that is no longer exported stays in the plan until the registers
 ///   have lost it and `SliceView.withdrawalTime` has passed. If an admin forbids the export, it ends at once.
+/// - *Serve those that cannot follow.* While a member lags, the addresses that it knows pass to `Successions`.
 /// - *Continue where another process stopped.* A follower or a restarted peer adopts the addresses and the withdrawn
 ///   endpoints of the data path.
 struct ExportLedger: Sendable {
@@ -34,7 +35,7 @@ struct ExportLedger: Sendable {
 
   let cluster: String
   private(set) var allocators: [String: AddressAllocator]
-  /// The endpoints to serve, including the withdrawn ones.
+  /// The endpoints to serve, including the withdrawn ones and the successors.
   private(set) var endpoints: [ServiceName: [ExportedEndpoint]] = [:]
   private(set) var refusals: [ServiceName: [ServiceExportReconciler.Refusal]] = [:]
   private var savedAllocators: [String: AddressAllocator]
@@ -55,6 +56,9 @@ struct ExportLedger: Sendable {
   private var uncompared = Changes<ServiceName>.all
   private var open = OpenWrites()
   private var health = HealthLedger()
+  private var successions = Successions()
+  /// The time at which the next successors can end.
+  private var caughtUp = Instant.distantFuture
 
   init(cluster: String, allocators: [String: AddressAllocator]) {
     self.cluster = cluster
@@ -62,10 +66,12 @@ struct ExportLedger: Sendable {
     savedAllocators = allocators
   }
 
-  var withdrawnAddresses: Set<IPAddress> { Set(withdrawals.keys) }
+  var withdrawnAddresses: Set<IPAddress> {
+    Set(withdrawals.keys).subtracting(successions.addresses)
+  }
 
   /// The time at which the next withdrawn endpoint stops being served.
-  var nextDeadline: Instant { withdrawals.values.map(\.end).min() ?? .distantFuture }
+  var nextDeadline: Instant { withdrawals.values.map(\.end).reduce(caughtUp, min) }
 
   /// The time at which stand-ins have to be published as terminating, or the health of an endpoint changes.
   var nextPublication: Instant {
@@ -104,7 +110,8 @@ struct ExportLedger: Sendable {
   ///
   /// - Returns: the services whose `endpoints` may have changed.
   mutating func update(
-    _ services: LocalServices, _ local: LocalCluster, _ observation: Observation, now: Instant
+    _ services: LocalServices, _ local: LocalCluster, _ observation: Observation,
+    lagging: LaggingMembers, now: Instant
   ) -> Changes<ServiceName> {
     let view = observation.view
     if let present = local.nodes ?? nodes, present != nodes || observation.hasSliceChanges {
@@ -133,14 +140,20 @@ struct ExportLedger: Sendable {
     }
     touched.formUnion(endWithdrawals(view, now: now))
     let withdrawn = Dictionary(grouping: withdrawals.values.map(\.endpoint), by: \.service)
+    touched.formUnion(passOn(touched, withdrawn, lagging, view, now: now))
+    let (succeeded, reserved) = (successions.addresses, successions.reserved)
     for service in touched {
-      let all = (entries[service]?.endpoints ?? []) + (withdrawn[service] ?? [])
+      let all =
+        (entries[service]?.endpoints ?? []) + (successions.endpoints[service] ?? [])
+        + (withdrawn[service] ?? []).filter { !succeeded.contains($0.address) }
       endpoints[service] = all.isEmpty ? nil : all.sorted { $0.address < $1.address }
     }
     for slice in allocators.keys.sorted() {
       let prefix = view.slices[slice]?.network?.ipv6Cidr
       allocators[slice]?.forgetReleased { [withdrawals] address in
-        withdrawals[address] != nil || prefix.flatMap { withdrawals[$0.embedding(address)] } != nil
+        [address, prefix?.embedding(address) ?? address].contains {
+          withdrawals[$0] != nil || reserved.contains($0)
+        }
       }
     }
     uncompared.formUnion(local.compared)
@@ -215,6 +228,25 @@ struct ExportLedger: Sendable {
         isPublished: isPublished)
     }
     return touched
+  }
+
+  /// - Returns: the services whose successors have changed.
+  private mutating func passOn(
+    _ changed: Set<ServiceName>, _ withdrawn: [ServiceName: [ExportedEndpoint]],
+    _ lagging: LaggingMembers, _ view: ClustersetView, now: Instant
+  ) -> Set<ServiceName> {
+    var next = exchange(&successions, with: Successions())
+    let out = next.update(changed, moments: lagging.moments, now: now) { name in
+      Successions.Service(
+        export: entries[name]?.export, endpoints: entries[name]?.endpoints ?? [],
+        stillServing: entries[name]?.stillServing ?? [], withdrawn: withdrawn[name] ?? [])
+    } isFree: { address, name in
+      guard let slice = view.slices[name], let network = slice.network else { return false }
+      return isInOwnBlock(address, of: slice)
+        && allocators[name]?.holder(of: network.allocated(address)) == nil
+    }
+    (successions, caughtUp) = (next, next.endpoints.isEmpty ? .distantFuture : lagging.nextDeadline)
+    return out
   }
 
   private func isInOwnBlock(_ address: IPAddress, of slice: SliceView) -> Bool {

@@ -93,6 +93,11 @@ public struct PeerSnapshot: Sendable {
 
   var heardClusters: Set<String> { Set(members.lazy.filter(\.isHeard).map(\.cluster)) }
 
+  /// The clusters with a peer that is heard and has its API server.
+  var ableClusters: Set<String> {
+    Set(members.lazy.filter { $0.isHeard && $0.hasAPIServer }.map(\.cluster))
+  }
+
   /// The clusters with a peer that is suspect or dead, and none that answers.
   var missedClusters: Set<String> {
     Set(members.lazy.filter { $0.state == .suspect || $0.state == .dead }.map(\.cluster))

@@ -30,7 +30,7 @@ struct AbsenceTracker: Sendable {
   ) {
     let heard = peer.heardClusters
     let doubted = peer.missedClusters
-    let able = Set(peer.members.lazy.filter { $0.isHeard && $0.hasAPIServer }.map(\.cluster))
+    let able = peer.ableClusters
     absences = others.reduce(into: [:]) { [absences] next, cluster in
       var absence = absences[cluster] ?? Absence()
       let isHeard = heard.contains(cluster)

@@ -1,0 +1,118 @@
+internal import Base
+internal import Slices
+
+/// Leads the address of an endpoint that has gone to a *successor*, a ready endpoint of the same service, for as long as
+/// one of the `LaggingMembers` may call it.
+///
+/// An endpoint with a hostname has no successor, and neither has one of a headless service: clients mean that very endpoint.
+struct Successions: Sendable {
+  /// The present state of one service.
+  struct Service {
+    /// `nil` if it is not exported.
+    var export: ServiceExport?
+    var endpoints: [ExportedEndpoint]
+    /// The slice addresses of endpoints that are shutting down and still serve.
+    var stillServing: Set<IPAddress>
+    /// Those of an earlier process may lead to successors already.
+    var withdrawn: [ExportedEndpoint]
+  }
+
+  /// The time in which a member that begins to lag may know an address.
+  private struct Life: Sendable {
+    var slice: String
+    var start: Instant
+    /// `distantFuture` while the address is exported.
+    var end = Instant.distantFuture
+    /// The real address to which it led last.
+    var target: IPAddress
+    var isCalled = false
+  }
+
+  /// The successors under the addresses that they have taken over.
+  private(set) var endpoints: [ServiceName: [ExportedEndpoint]] = [:]
+  private var exported: [ServiceName: [IPAddress: Life]] = [:]
+  private var gone: [ServiceName: [IPAddress: Life]] = [:]
+
+  var addresses: Set<IPAddress> { Set(endpoints.values.joined().map(\.address)) }
+  /// The addresses that have a successor, or may yet need one.
+  var reserved: Set<IPAddress> { Set(gone.values.flatMap(\.keys)) }
+
+  /// - Parameters:
+  ///   - changed: the services whose state may have changed.
+  ///   - moments: see `LaggingMembers.moments`.
+  ///   - isFree: whether an address in a slice is this cluster's, and has no other use.
+  /// - Returns: the services whose `endpoints` have changed.
+  mutating func update(
+    _ changed: Set<ServiceName>, moments: [String: Set<Instant>], now: Instant,
+    service: (ServiceName) -> Service, isFree: (IPAddress, String) -> Bool
+  ) -> Set<ServiceName> {
+    for name in changed { follow(service(name), as: name, now: now) }
+    var examined = changed
+    for (name, lives) in gone {
+      let kept = lives.compactMap { address, life -> (IPAddress, Life)? in
+        var life = life
+        life.isCalled = moments[life.slice]?.contains { life.start <= $0 && $0 <= life.end } == true
+        return (life.isCalled || now < life.end) && isFree(address, life.slice)
+          ? (address, life) : nil
+      }
+      let called = Set(kept.filter(\.1.isCalled).map(\.0))
+      if called != Set(lives.filter(\.value.isCalled).keys) { examined.insert(name) }
+      gone[name] = kept.isEmpty ? nil : Dictionary(uniqueKeysWithValues: kept)
+    }
+    return examined.filter { name in
+      let new = gone[name] == nil ? [] : assign(service(name), as: name)
+      return exchange(&endpoints[name], with: new.isEmpty ? nil : new) ?? [] != new
+    }
+  }
+
+  private mutating func follow(_ service: Service, as name: ServiceName, now: Instant) {
+    var (before, present) = (exported[name] ?? [:], [IPAddress: Life]())
+    var lives = gone[name] ?? [:]
+    let end = now + LaggingMembers.noticeTime
+    for endpoint in service.endpoints where endpoint.hostname.isEmpty {
+      let known =
+        before.removeValue(forKey: endpoint.address) ?? lives.removeValue(forKey: endpoint.address)
+      present[endpoint.address] = Life(
+        slice: endpoint.slice, start: known?.start ?? now, target: endpoint.target)
+    }
+    for (address, life) in before {
+      lives[address] = Life(slice: life.slice, start: life.start, end: end, target: life.target)
+    }
+    let targets = Set(service.endpoints.map(\.target))
+    for endpoint in service.withdrawn where endpoint.hostname.isEmpty {
+      if lives[endpoint.address] == nil {
+        lives[endpoint.address] = Life(
+          slice: endpoint.slice, start: now, end: end, target: endpoint.target)
+      } else if targets.contains(endpoint.target) {
+        lives[endpoint.address]?.target = endpoint.target
+      }
+    }
+    (exported[name], gone[name]) = (present.isEmpty ? nil : present, lives.isEmpty ? nil : lives)
+  }
+
+  /// An address stays with its successor while that serves, because a change can end its connections. Otherwise it goes to
+  /// the ready endpoint that has taken over the fewest.
+  private mutating func assign(_ service: Service, as name: ServiceName) -> [ExportedEndpoint] {
+    let called = (gone[name] ?? [:]).filter(\.value.isCalled).sorted { $0.key < $1.key }
+    guard !called.isEmpty, let export = service.export, export.type != .headless else { return [] }
+    let ready = Set(export.endpoints.filter(\.ready).map(\.address))
+    let serving = service.endpoints.filter {
+      ready.contains($0.address) || service.stillServing.contains($0.address)
+    }
+    let byTarget = Dictionary(serving.map { ($0.target, $0) }) { first, _ in first }
+    let candidates = serving.filter { ready.contains($0.address) }
+    var loads = Dictionary(called.map { ($0.value.target, 1) }, uniquingKeysWith: +)
+    return called.compactMap { address, life in
+      let found =
+        byTarget[life.target]
+        ?? candidates.lazy.filter { $0.address.family == address.family }.min {
+          (loads[$0.target] ?? 0, $0.address) < (loads[$1.target] ?? 0, $1.address)
+        }
+      guard var successor = found, successor.slice == life.slice else { return nil }
+      if successor.target != life.target { loads[successor.target, default: 0] += 1 }
+      gone[name]?[address]?.target = successor.target
+      (successor.address, successor.hostname) = (address, "")
+      return successor
+    }
+  }
+}

@@ -1,0 +1,149 @@
+import Base
+import Controller
+import Slices
+import Testing
+
+/// Cluster b stops following the exports of a, and goes on calling the addresses that it knows.
+@Suite struct SuccessionTests {
+  private var world: World
+  /// The slice addresses of Pods 1 and 2.
+  private var known: Set<IPAddress> = []
+
+  init() throws {
+    world = try World()
+    world.local.tunnels = TunnelStates(answering: ["blue": ["b", "c"]])
+    run([1, 2])
+    known = Set(world.published().map(\.address))
+  }
+
+  /// Publishes these Pods. The last byte of a Pod's real address is its number.
+  private mutating func run(_ pods: [Int], edit: (inout LocalService) -> Void = { _ in }) {
+    var service = LocalService(
+      service: World.db, ports: [ServicePort(port: 80)],
+      endpoints: pods.compactMap { IPAddress("192.168.9.\($0)") }.map { .init(address: $0) },
+      export: .init(slice: "blue"))
+    edit(&service)
+    world.local.services = LocalServices(services: [service])
+    world.advance(.seconds(1))
+    world.publish()
+  }
+
+  private mutating func served(after seconds: Int = 0) -> [ExportedEndpoint] {
+    world.pass(after: .seconds(seconds)).plan?.endpoints[World.db] ?? []
+  }
+
+  /// Returns the Pods behind the known addresses, ascending.
+  private mutating func reached(after seconds: Int = 0) -> [Int] {
+    let all = served(after: seconds)
+    return all.filter { known.contains($0.address) }.map { Int($0.target.value & 0xff) }.sorted()
+  }
+
+  private mutating func lag() {
+    world.withoutAPIServer = ["b"]
+    world.pass()
+  }
+
+  @Test(arguments: [true, false])
+  mutating func knownAddressesFollowRolloutsUntilTheMemberHasCaughtUp(isHeard: Bool) {
+    if isHeard { world.withoutAPIServer = ["b"] } else { world.heard.remove("b") }
+    world.pass()
+    run([3, 4])
+    #expect(reached() == [3, 4] && world.pass().plan?.withdrawnEndpoints == [])
+    #expect(known.isDisjoint(with: world.published().map(\.address)))
+    run([5, 6])
+    #expect(reached(after: 3_600) == [5, 6] && served().count == 4)
+    (world.withoutAPIServer, world.heard) = ([], ["a", "b", "c"])
+    world.local.compared = .nothing
+    world.pass()
+    #expect(reached(after: 59) == [5, 6])
+    let last = world.nextPass()?.plan
+    #expect(last?.endpoints[World.db]?.count == 2 && last?.changedServices == .only([World.db]))
+  }
+
+  @Test(arguments: [(14, [3, 4]), (16, [])])
+  mutating func aFaultIsNoticedLate(seconds: Int, pods: [Int]) {
+    run([3, 4])
+    #expect(reached(after: seconds).isEmpty)
+    lag()
+    #expect(reached() == pods)
+  }
+
+  @Test mutating func aMemberWithoutATunnelNeedsNone() {
+    world.heard.remove("b")
+    world.local.tunnels = TunnelStates(answering: ["blue": ["c"]])
+    run([3, 4])
+    #expect(reached() == [1, 2] && reached(after: 11).isEmpty)
+  }
+
+  @Test mutating func aMemberThatFlapsHoldsTheAddressesOfTwoMoments() {
+    for round in 0..<20 {
+      lag()
+      run([10 + round])
+      world.withoutAPIServer = []
+      world.pass(after: .seconds(1))
+      world.pass(after: .seconds(20))
+    }
+    #expect(reached() == [29, 29] && served().count == 4)
+  }
+
+  @Test mutating func aSuccessorStaysWhileItServes() {
+    lag()
+    run([3])
+    for (isServing, pod) in [(true, 3), (false, 4)] {
+      run([3, 4]) {
+        ($0.endpoints[0].ready, $0.endpoints[0].isStillServing) = (false, isServing)
+      }
+      #expect(reached() == [pod, pod])
+    }
+  }
+
+  @Test mutating func theAddressesWaitForAServiceThatReturns() {
+    lag()
+    run([])
+    #expect(reached(after: 100).isEmpty)
+    run([3])
+    #expect(reached() == [3, 3])
+  }
+
+  @Test mutating func aPodGetsItsOwnAddressBack() {
+    lag()
+    run([3])
+    run([1, 3])
+    #expect(reached() == [1, 3] && served().count == 3)
+  }
+
+  @Test(arguments: [true, false])
+  mutating func noEndpointStandsForANamedOne(isHeadless: Bool) {
+    func edit(_ service: inout LocalService) {
+      service.export?.headless = isHeadless
+      for index in service.endpoints.indices where !isHeadless {
+        service.endpoints[index].hostname = "db-\(service.endpoints[index].address.value & 0xff)"
+      }
+    }
+    run([1, 2], edit: edit)
+    known = Set(world.published().map(\.address))
+    world.pass(after: .seconds(20))
+    lag()
+    run([3, 4], edit: edit)
+    #expect(reached(after: 11).isEmpty)
+  }
+
+  @Test mutating func anAdminEndsThemAtOnce() {
+    lag()
+    run([3, 4])
+    world.set("slice/blue/exports", ["rules": [["services": ["shop/*"], "clusters": ["c"]]]])
+    #expect(served().isEmpty)
+  }
+
+  @Test mutating func aNewLeaderKeepsTheSuccessors() {
+    lag()
+    run([3])
+    run([3, 4])
+    let before = served()
+    world.restart()
+    world.local.inheritedEndpoints = [World.db: before]
+    #expect(served() == before)
+    world.local.inheritedEndpoints = nil
+    #expect(served(after: 600) == before)
+  }
+}
