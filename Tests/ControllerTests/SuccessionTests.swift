@@ -16,8 +16,17 @@ import Testing
     known = Set(world.published().map(\.address))
   }
 
-  /// Publishes these Pods. The last byte of a Pod's real address is its number.
+  /// Lets the other Pods terminate, and publishes these. The last byte of a Pod's real address is its number.
   private mutating func run(_ pods: [Int], edit: (inout LocalService) -> Void = { _ in }) {
+    for (index, endpoint) in (world.local.services?.services.first?.endpoints ?? []).enumerated()
+    where !pods.contains(Int(endpoint.address.value & 0xff)) {
+      world.local.services?.services[0].endpoints[index].ready = false
+    }
+    world.publish()
+    select(pods, edit: edit)
+  }
+
+  private mutating func select(_ pods: [Int], edit: (inout LocalService) -> Void = { _ in }) {
     var service = LocalService(
       service: World.db, ports: [ServicePort(port: 80)],
       endpoints: pods.compactMap { IPAddress("192.168.9.\($0)") }.map { .init(address: $0) },
@@ -48,7 +57,7 @@ import Testing
     if isHeard { world.withoutAPIServer = ["b"] } else { world.heard.remove("b") }
     world.pass()
     run([3, 4])
-    #expect(reached() == [3, 4] && world.pass().plan?.withdrawnEndpoints == [])
+    #expect(reached() == [3, 4] && world.pass().plan?.succeededEndpoints == known)
     #expect(known.isDisjoint(with: world.published().map(\.address)))
     run([5, 6])
     #expect(reached(after: 3_600) == [5, 6] && served().count == 4)
@@ -84,6 +93,41 @@ import Testing
       world.pass(after: .seconds(20))
     }
     #expect(reached() == [29, 29] && served().count == 4)
+  }
+
+  @Test mutating func aTunnelThatFaltersLosesNoAddress() {
+    lag()
+    world.withoutAPIServer = []
+    run([3, 4])
+    known = Set(world.published().map(\.address))
+    lag()
+    run([5, 6])
+    for answering in [["c"], ["b", "c"]] as [Set<String>] {
+      world.local.tunnels = TunnelStates(answering: ["blue": answering])
+      #expect(reached(after: 20).count { $0 >= 5 } == 2)
+    }
+  }
+
+  @Test mutating func anEndpointThatLeavesWhileReadyIsWithdrawnFirst() {
+    lag()
+    select([3, 4])
+    #expect(reached() == [1, 2] && world.pass().plan?.withdrawnEndpoints == known)
+    #expect(reached(after: 11) == [3, 4])
+  }
+
+  @Test mutating func aSuccessorThatFailsItsProbesIsReplaced() throws {
+    lag()
+    run([3, 4])
+    for endpoint in served() where !known.contains(endpoint.address) {
+      var probes = EndpointProbes()
+      probes.ports[80] = endpoint.target.value & 0xff == 3 ? .unanswered : .answered
+      world.report.probes[World.db, default: [:]][endpoint.address] = probes
+    }
+    world.local.compared = .nothing
+    // A new endpoint has that long to begin listening.
+    world.advance(.seconds(3))
+    world.publish()
+    #expect(reached() == [4, 4])
   }
 
   @Test mutating func aSuccessorStaysWhileItServes() {
@@ -141,8 +185,10 @@ import Testing
     run([3, 4])
     let before = served()
     world.restart()
-    world.local.inheritedEndpoints = [World.db: before]
-    #expect(served() == before)
+    let services = exchange(&world.local.services, with: nil)
+    world.pass()
+    (world.local.services, world.local.inheritedEndpoints) = (services, [World.db: before])
+    #expect(served(after: 1) == before)
     world.local.inheritedEndpoints = nil
     #expect(served(after: 600) == before)
   }

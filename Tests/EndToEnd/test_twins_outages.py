@@ -130,16 +130,17 @@ def test_diverted_flows_stay_when_the_other_cluster_gets_more_pods(weighted):
 
 
 def test_the_other_cluster_rolls_out_while_this_one_has_no_peer(weighted):
+    known = eventually(lambda: addresses_of_web(weighted.there), WAIT_SECONDS, "the Pod's slice address", 0.5)
     with stopped(PEER):
         for _ in range(2):
             weighted.there.kubectl("rollout", "restart", "deployment/server")
             weighted.there.settle()
             pod = weighted.there.items("pods", "-l", "app=server")[0]["metadata"]["name"]
-            eventually(lambda: len(addresses_of_web(weighted.there)) == 2, WAIT_SECONDS, "a successor", 0.5)
+            eventually(lambda: known < addresses_of_web(weighted.there), WAIT_SECONDS, "a successor", 0.5)
             with weighted.calls(["member"], ["new"]) as calls:
                 calls.wait_for_answers(SERVICE, count=40)
             assert f"there/{pod}" in {one.answer for one in calls.all}
-    eventually(lambda: len(addresses_of_web(weighted.there)) == 1, 2 * WAIT_SECONDS, "the end of the successor", 1)
+    eventually(lambda: len(addresses_of_web(weighted.there)) == 1, WAIT_SECONDS, "the end of the successor", 1)
 
 
 def test_diversions_end_with_the_gateways(weighted):

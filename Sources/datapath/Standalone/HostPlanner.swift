@@ -180,7 +180,7 @@ public struct HostPlanner: Sendable {
       return kept
     }
     var new = wholePlan(plan)
-    new.probes = HostProbes(new.rules, services, plan.view)
+    new.probes = HostProbes(new.rules, services, plan.view, except: plan.succeededEndpoints)
     // The peers of members follow other clusters' endpoints, which `Inputs` lacks.
     let isLocal = new.rules.allSatisfy { $0.members.allSatisfy(\.peers.isEmpty) }
     last = isSettled && isLocal ? (inputs, new) : nil

@@ -20,14 +20,18 @@ public struct HostProbes: Equatable, Sendable {
 
   public init() {}
 
-  init(_ rules: [HostSlice], _ services: LocalServices, _ view: ClustersetView) {
+  init(
+    _ rules: [HostSlice], _ services: LocalServices, _ view: ClustersetView,
+    except skipped: Set<IPAddress>
+  ) {
     for service in services.services where service.check != nil {
       checks[service.service] = service.check
     }
     for slice in rules {
       guard let traffic = view.slices[slice.slice]?.traffic else { continue }
       let own = [slice.gatewayAddress, slice.ipv6Cidr?.embedding(slice.gatewayAddress)]
-      for endpoint in slice.endpoints where traffic.probes(endpoint.service) {
+      for endpoint in slice.endpoints
+      where traffic.probes(endpoint.service) && !skipped.contains(endpoint.address) {
         let source = own.compactMap { $0 }.first { $0.family == endpoint.address.family }
         if let source { add(endpoint, from: source, checks[endpoint.service]) }
       }

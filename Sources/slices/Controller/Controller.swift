@@ -229,7 +229,6 @@ public struct Controller: Sendable {
     schedule.request(at: tracker.nextChange, now: now)
     spreads.update(observation, peer: peer, local, reachability: reachability, now: now)
     schedule.request(at: spreads.nextDeadline)
-    lagging.update(reachability, peer: peer, now: now.instant)
     imports.update(observation, delay: local.filterDelay, now: now.instant)
     schedule.request(at: imports.nextDeadline)
     gatewayHosts = GatewayHost.all(in: observation.gateway, own: local.gateways, of: cluster)
@@ -245,6 +244,8 @@ public struct Controller: Sendable {
       }
       return endPass(now: now)
     }
+    // Not earlier: a lag that began before the first services were read would hold none of their addresses.
+    lagging.update(reachability, peer: peer, now: now.instant)
     let changed = exports.update(services, local, observation, lagging: lagging, now: now.instant)
     if peer.standing == .confirmed { exports.forgetFormerSlices(view) }
     // An address must be on disk before any node or cluster learns of it.
@@ -267,6 +268,7 @@ public struct Controller: Sendable {
       changedImports: imports.changed,
       refusals: exports.refusals, spreads: spreads.statuses, scaleOrders: spreads.orders)
     plan.addressUse = exports.addressUse(view)
+    plan.succeededEndpoints = exports.succeededAddresses
     effects.append(.configure(plan))
   }
 

@@ -99,7 +99,9 @@ public struct ClusterPlan: Sendable {
   /// The slice addresses of endpoints that are no longer exported, and that clients may still call. The platform serves
   /// such an endpoint only while its real address belongs to the same workload.
   public var withdrawnEndpoints: Set<IPAddress>
-  /// The same for other clusters' endpoints, keyed by slice. Access filters still have to know them.
+  /// The slice addresses that lead to a successor. They need no probes, because it has an address of its own.
+  public var succeededEndpoints: Set<IPAddress> = []
+  /// Like `withdrawnEndpoints`, for other clusters' endpoints, keyed by slice. Access filters still have to know them.
   public var withdrawnImports: [String: [ServiceExport]]
   /// The exports that clients get in place of those of `view`, keyed by slice. They lack addresses that a filter may lack.
   public var heldImports: [String: [ServiceName: [ServiceExport]]]

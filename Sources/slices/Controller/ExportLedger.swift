@@ -67,8 +67,9 @@ struct ExportLedger: Sendable {
   }
 
   var withdrawnAddresses: Set<IPAddress> {
-    Set(withdrawals.keys).subtracting(successions.addresses)
+    Set(withdrawals.keys).subtracting(succeededAddresses)
   }
+  var succeededAddresses: Set<IPAddress> { successions.addresses }
 
   /// The time at which the next withdrawn endpoint stops being served.
   var nextDeadline: Instant { withdrawals.values.map(\.end).reduce(caughtUp, min) }
@@ -140,7 +141,7 @@ struct ExportLedger: Sendable {
     }
     touched.formUnion(endWithdrawals(view, now: now))
     let withdrawn = Dictionary(grouping: withdrawals.values.map(\.endpoint), by: \.service)
-    touched.formUnion(passOn(touched, withdrawn, lagging, view, now: now))
+    touched.formUnion(passOn(touched, withdrawn, lagging, observation, now: now))
     let (succeeded, reserved) = (successions.addresses, successions.reserved)
     for service in touched {
       let all =
@@ -233,13 +234,22 @@ struct ExportLedger: Sendable {
   /// - Returns: the services whose successors have changed.
   private mutating func passOn(
     _ changed: Set<ServiceName>, _ withdrawn: [ServiceName: [ExportedEndpoint]],
-    _ lagging: LaggingMembers, _ view: ClustersetView, now: Instant
+    _ lagging: LaggingMembers, _ observation: Observation, now: Instant
   ) -> Set<ServiceName> {
+    let view = observation.view
     var next = exchange(&successions, with: Successions())
-    let out = next.update(changed, moments: lagging.moments, now: now) { name in
-      Successions.Service(
-        export: entries[name]?.export, endpoints: entries[name]?.endpoints ?? [],
-        stillServing: entries[name]?.stillServing ?? [], withdrawn: withdrawn[name] ?? [])
+    // The published health of a successor may have changed.
+    let republished = next.endpoints.keys.filter { name in
+      entries[name].map { observation.changedServices(of: $0.slice).contains(name) } == true
+    }
+    let out = next.update(changed.union(republished), moments: lagging.moments, now: now) { name in
+      let entry = entries[name]
+      let published = entry.flatMap { view.slices[$0.slice]?.service(name)?.export(of: cluster) }
+      return Successions.Service(
+        export: entry?.export, endpoints: entry?.endpoints ?? [],
+        stillServing: entry?.stillServing ?? [],
+        failing: Set((published?.endpoints ?? []).filter { $0.health == .failing }.map(\.address)),
+        withdrawn: withdrawn[name] ?? [])
     } isFree: { address, name in
       guard let slice = view.slices[name], let network = slice.network else { return false }
       return isInOwnBlock(address, of: slice)

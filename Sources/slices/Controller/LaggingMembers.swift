@@ -15,7 +15,9 @@ struct LaggingMembers: Sendable {
     /// The start of the latest fault. The cluster may have caught up in the pause before it.
     var relapse: Instant
     /// `distantFuture` while the fault lasts.
-    var end: Instant
+    var end = Instant.distantFuture
+    /// True if the cluster could follow since `relapse`. One that only lost its tunnel could not.
+    var wasAble = false
   }
 
   /// Keyed by slice, then by cluster.
@@ -37,9 +39,11 @@ struct LaggingMembers: Sendable {
       var found = (before[slice] ?? [:]).filter { now < $0.value.end }
       for (cluster, lag) in found where !faulty.contains(cluster) {
         found[cluster]?.end = min(lag.end, now + Self.catchUpTime)
+        if able.contains(cluster) { found[cluster]?.wasAble = true }
       }
-      for cluster in faulty where found[cluster]?.end != .distantFuture {
-        found[cluster] = Lag(start: found[cluster]?.start ?? now, relapse: now, end: .distantFuture)
+      for cluster in faulty {
+        let lag = found[cluster] ?? Lag(start: now, relapse: now)
+        found[cluster] = Lag(start: lag.start, relapse: lag.wasAble ? now : lag.relapse)
       }
       lags[slice] = found.isEmpty ? nil : found
     }

@@ -13,6 +13,8 @@ struct Successions: Sendable {
     var endpoints: [ExportedEndpoint]
     /// The slice addresses of endpoints that are shutting down and still serve.
     var stillServing: Set<IPAddress>
+    /// The slice addresses of endpoints that fail their probes.
+    var failing: Set<IPAddress>
     /// Those of an earlier process may lead to successors already.
     var withdrawn: [ExportedEndpoint]
   }
@@ -25,6 +27,8 @@ struct Successions: Sendable {
     var end = Instant.distantFuture
     /// The real address to which it led last.
     var target: IPAddress
+    /// True if it left while it was ready. It then keeps its address for the time of a withdrawal, for all other clients.
+    var wasReady = true
     var isCalled = false
   }
 
@@ -69,14 +73,18 @@ struct Successions: Sendable {
     var (before, present) = (exported[name] ?? [:], [IPAddress: Life]())
     var lives = gone[name] ?? [:]
     let end = now + LaggingMembers.noticeTime
+    let ready = Set(
+      (service.export?.endpoints ?? []).filter { $0.ready && !$0.isTerminating }.map(\.address))
     for endpoint in service.endpoints where endpoint.hostname.isEmpty {
       let known =
         before.removeValue(forKey: endpoint.address) ?? lives.removeValue(forKey: endpoint.address)
       present[endpoint.address] = Life(
-        slice: endpoint.slice, start: known?.start ?? now, target: endpoint.target)
+        slice: endpoint.slice, start: known?.start ?? now, target: endpoint.target,
+        wasReady: ready.contains(endpoint.address))
     }
     for (address, life) in before {
-      lives[address] = Life(slice: life.slice, start: life.start, end: end, target: life.target)
+      lives[address] = life
+      lives[address]?.end = end
     }
     let targets = Set(service.endpoints.map(\.target))
     for endpoint in service.withdrawn where endpoint.hostname.isEmpty {
@@ -93,9 +101,13 @@ struct Successions: Sendable {
   /// An address stays with its successor while that serves, because a change can end its connections. Otherwise it goes to
   /// the ready endpoint that has taken over the fewest.
   private mutating func assign(_ service: Service, as name: ServiceName) -> [ExportedEndpoint] {
-    let called = (gone[name] ?? [:]).filter(\.value.isCalled).sorted { $0.key < $1.key }
+    let withdrawn = Set(service.withdrawn.map(\.address))
+    let called = (gone[name] ?? [:]).filter { address, life in
+      life.isCalled && !(life.wasReady && withdrawn.contains(address))
+    }.sorted { $0.key < $1.key }
     guard !called.isEmpty, let export = service.export, export.type != .headless else { return [] }
-    let ready = Set(export.endpoints.filter(\.ready).map(\.address))
+    var ready = Set(export.endpoints.filter(\.ready).map(\.address))
+    if !ready.isSubset(of: service.failing) { ready.subtract(service.failing) }
     let serving = service.endpoints.filter {
       ready.contains($0.address) || service.stillServing.contains($0.address)
     }

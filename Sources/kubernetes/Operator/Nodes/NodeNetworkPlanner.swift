@@ -337,10 +337,11 @@ public struct NodeNetworkPlanner: Sendable {
       SlicePart.Endpoint($0, overlay, source: named.sources[$0.endpoint.address])
     }
     // The CRDs are upgraded together, and the API server refuses a field that its schema lacks.
-    for index in here.indices
-    where !slice.traffic.probes(here[index].endpoint.service) && pass.objects.isServed(.nodeTables)
-    {
-      part.endpoints[index].isProbed = false
+    for (index, endpoint) in here.map(\.endpoint).enumerated()
+    where pass.objects.isServed(.nodeTables) {
+      part.endpoints[index].isProbed =
+        slice.traffic.probes(endpoint.service)
+        && !pass.plan.succeededEndpoints.contains(endpoint.address)
     }
     part.access = access.filter(
       of: slice.name, part.overlay, pods: callers, endpoints: here.map(\.endpoint),
