@@ -63,7 +63,7 @@ struct ServicesFile: Sendable {
       throw LocatedError(file: path, reason: "is gone or cannot be read")
     }
     guard stamp != seen, isFinished(stamp, hasWriter: hasWriter) else { return nil }
-    seen = stamp
+    let before = exchange(&seen, with: stamp)
     let content: Files.Content
     do throws(SystemError) {
       content = try Files.read(path, limit: YAMLDocument.maximumBytes)
@@ -74,6 +74,11 @@ struct ServicesFile: Sendable {
           ? "is larger than \(YAMLDocument.maximumBytes) bytes" : "cannot be read: \(error.reason)")
     }
     guard content.isRegular else { throw LocatedError(file: path, reason: "is not a regular file") }
+    // A new file is empty and has no writer yet. Its first half can arrive between the look and the read.
+    guard FileStamp(path) == stamp, hasWriter || !writers.hasWriter(target) else {
+      seen = before
+      return nil
+    }
     return try Self.read(content.bytes, file: path, keeping: old)
   }
 
