@@ -182,6 +182,15 @@ import Testing
     #expect(served(world.pass(after: .seconds(600))) == [old])
   }
 
+  /// Otherwise the ordinary name would spill over until the next pass.
+  @Test mutating func theEndOfAnExportIsNoLossOfPods() {
+    world.local.services = World.services([old, new])
+    world.publish()
+    world.local.services = LocalServices()
+    (world.local.reached, world.local.readdressed) = ([World.db: []], [World.db])
+    #expect(world.pass().plan?.reachability["blue"]?.capacities == [:])
+  }
+
   /// A block has 4,096 addresses, so random choices of 400 would meet about 40 of the 400 withdrawn ones.
   @Test mutating func noOtherEndpointGetsAWithdrawnAddress() {
     func targets(_ net: Int) -> [String] {

@@ -10,12 +10,17 @@ struct OwnCapacity: Sendable {
   private(set) var changed: Set<ServiceName> = []
   private var endpoints: [ServiceName: [ServiceEndpoint]] = [:]
   private var replicas: [ServiceName: Int] = [:]
+  /// The services whose export has ended while the registers still have it. Their Pods are not missing.
+  private var ended: Set<ServiceName> = []
 
   init(cluster: String) { self.cluster = cluster }
 
   mutating func update(_ local: LocalCluster) {
     (endpoints, changed) = (local.reached, local.readdressed)
     guard let services = local.services?.services else { return }
+    let exported = Set(services.lazy.filter { $0.export != nil }.map(\.service))
+    ended = ended.union(local.compared.elements(or: Set(endpoints.keys))).subtracting(exported)
+      .filter { [endpoints] in endpoints[$0] != nil }
     var read: [ServiceName: Int] = [:]
     for service in services { read[service.service] = service.export?.traits.replicas }
     for name in local.compared.elements(or: Set(read.keys).union(replicas.keys))
@@ -27,7 +32,9 @@ struct OwnCapacity: Sendable {
 
   /// Returns an export with the platform's present endpoints and count, if it is this cluster's.
   func current(_ export: ServiceExport) -> ServiceExport {
-    guard export.cluster == cluster, let own = endpoints[export.service] else { return export }
+    guard export.cluster == cluster, !ended.contains(export.service),
+      let own = endpoints[export.service]
+    else { return export }
     var out = export
     (out.endpoints, out.replicas) = (own, replicas[export.service])
     return out
