@@ -179,6 +179,19 @@ import Testing
     #expect(served().isEmpty)
   }
 
+  @Test mutating func aFollowerHasTheSuccessorsOfItsLeaderAndNoOthers() {
+    lag()
+    run([3])
+    let all = served()
+    world.withoutAPIServer = []
+    world.local.inheritedEndpoints = [World.db: all]
+    world.pass()
+    #expect(served(after: 600) == all && world.pass().plan?.succeededEndpoints == known)
+    lag()
+    world.local.inheritedEndpoints = [World.db: all.filter { !known.contains($0.address) }]
+    #expect(reached().isEmpty)
+  }
+
   @Test mutating func aNewLeaderKeepsTheSuccessors() {
     lag()
     run([3])

@@ -242,14 +242,16 @@ struct ExportLedger: Sendable {
     let republished = next.endpoints.keys.filter { name in
       entries[name].map { observation.changedServices(of: $0.slice).contains(name) } == true
     }
-    let out = next.update(changed.union(republished), moments: lagging.moments, now: now) { name in
+    let out = next.update(
+      changed.union(republished), moments: lagging.moments, isFollowing: inherited != nil, now: now
+    ) { name in
       let entry = entries[name]
       let published = entry.flatMap { view.slices[$0.slice]?.service(name)?.export(of: cluster) }
       return Successions.Service(
         export: entry?.export, endpoints: entry?.endpoints ?? [],
         stillServing: entry?.stillServing ?? [],
         failing: Set((published?.endpoints ?? []).filter { $0.health == .failing }.map(\.address)),
-        withdrawn: withdrawn[name] ?? [])
+        withdrawn: withdrawn[name] ?? [], inherited: inherited?[name] ?? [])
     } isFree: { address, name in
       guard let slice = view.slices[name], let network = slice.network else { return false }
       return isInOwnBlock(address, of: slice)

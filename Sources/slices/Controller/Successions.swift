@@ -15,8 +15,9 @@ struct Successions: Sendable {
     var stillServing: Set<IPAddress>
     /// The slice addresses of endpoints that fail their probes.
     var failing: Set<IPAddress>
-    /// Those of an earlier process may lead to successors already.
     var withdrawn: [ExportedEndpoint]
+    /// The endpoints in the data path, if another process writes it.
+    var inherited: [ExportedEndpoint]
   }
 
   /// The time in which a member that begins to lag may know an address.
@@ -36,6 +37,7 @@ struct Successions: Sendable {
   private(set) var endpoints: [ServiceName: [ExportedEndpoint]] = [:]
   private var exported: [ServiceName: [IPAddress: Life]] = [:]
   private var gone: [ServiceName: [IPAddress: Life]] = [:]
+  private var isFollowing = false
 
   var addresses: Set<IPAddress> { Set(endpoints.values.joined().map(\.address)) }
   /// The addresses that have a successor, or may yet need one.
@@ -44,19 +46,25 @@ struct Successions: Sendable {
   /// - Parameters:
   ///   - changed: the services whose state may have changed.
   ///   - moments: see `LaggingMembers.moments`.
+  ///   - isFollowing: true if services have `inherited` endpoints.
   ///   - isFree: whether an address in a slice is this cluster's, and has no other use.
   /// - Returns: the services whose `endpoints` have changed.
   mutating func update(
-    _ changed: Set<ServiceName>, moments: [String: Set<Instant>], now: Instant,
+    _ changed: Set<ServiceName>, moments: [String: Set<Instant>], isFollowing: Bool, now: Instant,
     service: (ServiceName) -> Service, isFree: (IPAddress, String) -> Bool
   ) -> Set<ServiceName> {
     for name in changed { follow(service(name), as: name, now: now) }
     var examined = changed
+    if exchange(&self.isFollowing, with: isFollowing) != isFollowing {
+      examined.formUnion(gone.keys)
+    }
+    let copied = isFollowing ? addresses : []
     for (name, lives) in gone {
       let kept = lives.compactMap { address, life -> (IPAddress, Life)? in
         var life = life
         life.isCalled = moments[life.slice]?.contains { life.start <= $0 && $0 <= life.end } == true
-        return (life.isCalled || now < life.end) && isFree(address, life.slice)
+        return (life.isCalled || now < life.end || copied.contains(address))
+          && isFree(address, life.slice)
           ? (address, life) : nil
       }
       let called = Set(kept.filter(\.1.isCalled).map(\.0))
@@ -64,7 +72,9 @@ struct Successions: Sendable {
       gone[name] = kept.isEmpty ? nil : Dictionary(uniqueKeysWithValues: kept)
     }
     return examined.filter { name in
-      let new = gone[name] == nil ? [] : assign(service(name), as: name)
+      let new =
+        gone[name] == nil
+        ? [] : isFollowing ? copy(service(name), as: name) : assign(service(name), as: name)
       return exchange(&endpoints[name], with: new.isEmpty ? nil : new) ?? [] != new
     }
   }
@@ -86,16 +96,27 @@ struct Successions: Sendable {
       lives[address] = life
       lives[address]?.end = end
     }
-    let targets = Set(service.endpoints.map(\.target))
-    for endpoint in service.withdrawn where endpoint.hostname.isEmpty {
-      if lives[endpoint.address] == nil {
-        lives[endpoint.address] = Life(
-          slice: endpoint.slice, start: now, end: end, target: endpoint.target)
-      } else if targets.contains(endpoint.target) {
-        lives[endpoint.address]?.target = endpoint.target
-      }
+    for endpoint in service.withdrawn
+    where endpoint.hostname.isEmpty && lives[endpoint.address] == nil {
+      lives[endpoint.address] = Life(
+        slice: endpoint.slice, start: now, end: end, target: endpoint.target)
     }
     (exported[name], gone[name]) = (present.isEmpty ? nil : present, lives.isEmpty ? nil : lives)
+  }
+
+  /// A follower judges lags at other times than its leader. With successors of its own it would wait for a data path that
+  /// never comes, and report no change in force.
+  private mutating func copy(_ service: Service, as name: ServiceName) -> [ExportedEndpoint] {
+    let byTarget = Dictionary(service.endpoints.map { ($0.target, $0) }) { first, _ in first }
+    var found: [IPAddress: ExportedEndpoint] = [:]
+    for written in service.inherited where gone[name]?[written.address] != nil {
+      guard var successor = byTarget[written.target] else { continue }
+      gone[name]?[written.address]?.target = written.target
+      gone[name]?[written.address]?.wasReady = false
+      (successor.address, successor.hostname) = (written.address, "")
+      found[written.address] = successor
+    }
+    return found.values.sorted { $0.address < $1.address }
   }
 
   /// An address stays with its successor while that serves, because a change can end its connections. Otherwise it goes to
