@@ -49,6 +49,7 @@ final class KubernetesCluster: TrafficCluster {
 
   func start(_ process: SimulatedProcess) {
     processes[process.machine.index] = OperatorProcess(process, server: server, site: site)
+    processes[process.machine.index]?.reportOutages()
   }
 
   func crashed() {}

@@ -7,18 +7,24 @@ struct Deliveries {
   /// probation includes 1 s for the controller to notice that the silence has ended.
   private static let (patience, probation) = (Duration.seconds(15), Duration.seconds(6))
 
+  private let machine: Int
   private let start: Instant
   private var latest: [NodeID: Instant] = [:]
   /// When each peer last ended a long silence.
   private var returns: [NodeID: Instant] = [:]
 
-  init(since start: Instant) { self.start = start }
+  init(to machine: Int, since start: Instant) {
+    self.machine = machine
+    self.start = start
+  }
 
-  /// A stream with losses can deliver long after its sender has stopped or paused. That ends no silence.
+  /// A stream with losses can deliver long after its sender has stopped or paused. That ends no silence, and neither does a
+  /// sender that cannot be asked.
   mutating func note(_ input: Peer.Input, _ simulation: Simulation) {
     let now = simulation.now
     guard case .received(let sender, _) = input, let index = simulation.indices[sender],
-      simulation.machines[index].isUp, simulation.machines[index].pausedUntil <= now
+      simulation.machines[index].isUp, simulation.machines[index].pausedUntil <= now,
+      !simulation.network.isCut(machine, index)
     else { return }
     if now - latest[sender, default: start] >= Self.patience { returns[sender] = now }
     latest[sender] = now

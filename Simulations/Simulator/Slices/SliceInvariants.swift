@@ -48,7 +48,7 @@ public final class SliceInvariants: Observer {
       for slice in ClusterAgent.slices { made.set(ClusterAgent.key(slice), endpoints: 2) }
       feeds.append(made)
     }
-    deliveries[index] = Deliveries(since: simulation.now)
+    deliveries[index] = Deliveries(to: index, since: simulation.now)
     feeds[index].start(SimulatedProcess(index, simulation)) { [unowned self] in
       agents[index].passes?.wake()
     }
