@@ -1,6 +1,7 @@
 """Hosts as people have them: firewalls of others, resolvers of their own, networks that a slice would cover."""
 
 import errno
+import json
 import sys
 import unittest
 
@@ -108,6 +109,24 @@ class Hosts(unittest.TestCase):
         self.assertFalse([
             warning for warning in self.a.api("/v1/status")["warnings"]
             if "cannot connect" in warning["title"]])
+
+    def test_one_refused_call_is_no_reason_for_a_warning(self):
+        """As a call that arrives while a peer starts. Two peers call each member, and the first is refused."""
+        def change(cluster):
+            if cluster.name == "c":
+                cluster.node.check(["nft", (
+                    "add table inet wall; add counter inet wall calls;"
+                    "add chain inet wall input { type filter hook input priority 10; };"
+                    "add rule inet wall input tcp dport 7946 tcp flags == syn counter name calls"
+                    " numgen inc mod 1000000 0 reject with tcp reset")])
+
+        def calls():
+            listing = json.loads(self.c.node.check(["nft", "--json", "list counter inet wall calls"]))
+            return listing["nftables"][-1]["counter"]["packets"]
+        self.prepare(change)
+        self.form()
+        clusters.eventually(lambda: calls() >= 3, 60, "both peers have called, one of them twice")
+        self.assertNotIn("cannot connect", (self.c.directory / "starlingd.log").read_text())
 
     def test_programs_on_the_host_spread_over_clusters(self):
         self.prepare(lambda cluster: cluster.settings.update({

@@ -74,6 +74,15 @@ extension PeerEngine {
     else { return }
     let hasMoved = bound.value.reachability.hasMoved(node)
     send([.streamPing(hasMoved ? Self.movedNonce : Self.namingNonce)], to: node)
+    retrySoon(node)
+  }
+
+  private func retrySoon(_ node: NodeID) {
+    guard bound.value.reachability.isWorthRetrying(node) else { return }
+    loop.scheduleTask(in: TimeAmount(Reachability.firstAskInterval)) { [weak self] in
+      guard let self, bound.value.reachability.isClosed(node) else { return }
+      dial(node)
+    }
   }
 
   /// Makes a member that cannot be called use its connection. Only that reopens a router which has forgotten the flow.
@@ -111,14 +120,12 @@ extension PeerEngine {
   func wasAskedToConnect(by node: NodeID, nonce: UInt32) {
     let now = SystemClock.now.instant
     if nonce == Self.movedNonce { dial(node) }
-    if sharesAddress {
-      // A call without a name may have reached a sibling, and any call fails while a sibling restarts.
-      let duration = bound.value.reachability.missedSharedAddress(node, now: now)
-      guard [Self.namingNonce, Self.movedNonce].contains(nonce),
-        duration >= Reachability.sharedAddressGrace
-      else { return }
-    }
-    guard bound.value.reachability.reported(by: node, now: now) else { return }
+    let duration = bound.value.reachability.missed(by: node, now: now)
+    // A call without a name may have reached a sibling, and any call fails while a sibling restarts.
+    guard !sharesAddress || [Self.namingNonce, Self.movedNonce].contains(nonce),
+      duration >= (sharesAddress ? Reachability.sharedAddressGrace : Reachability.grace),
+      bound.value.reachability.reported(by: node, now: now)
+    else { return }
     logger.warning(
       "another peer cannot connect to this one: open the port, TCP and UDP, or set `advertise`",
       metadata: [
@@ -131,10 +138,10 @@ extension PeerEngine {
     switch direction {
     case .outbound: bound.value.reachability.connected(to: node)
     case .inbound:
-      guard bound.value.reachability.connected(from: node, now: SystemClock.now.instant) else {
-        return
+      if bound.value.reachability.connected(from: node, now: SystemClock.now.instant) {
+        logger.notice("other peers can connect to this one again")
       }
-      logger.notice("other peers can connect to this one again")
+      retrySoon(node)
     }
   }
 

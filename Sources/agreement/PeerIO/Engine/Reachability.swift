@@ -16,7 +16,10 @@ struct Reachability {
   static let reportLifetime: Duration = .seconds(300)
   /// How often connections are used: routers forget a UDP flow after 30 s.
   static let keepInterval: Duration = .seconds(20)
-  /// How long calls to a shared address may fail without a warning: the time for a load balancer to drop a dead Pod.
+  /// How long calls may fail without a warning. A member tries again a second after its first request, so this takes two
+  /// failures. One call can fail because this peer was starting.
+  static let grace: Duration = .milliseconds(500)
+  /// The same for a shared address: the time for a load balancer to drop a dead Pod.
   static let sharedAddressGrace: Duration = .seconds(60)
 
   /// How often a member's new address leads to a new connection. Some members send from several addresses in turn.
@@ -40,7 +43,7 @@ struct Reachability {
   private var closed: [NodeID: Closed] = [:]
   /// Members that cannot connect to this peer, and until when that is believed.
   private var reports: [NodeID: Instant] = [:]
-  /// Members whose calls to a shared address have not reached this peer, with their first and last request.
+  /// Members whose calls have not reached this peer, with their first and last request.
   private var misses: [NodeID: (first: Instant, last: Instant)] = [:]
 
   /// Where the datagrams of members come from.
@@ -67,6 +70,12 @@ struct Reachability {
     member.askAt = now + member.askInterval
     member.askInterval = min(member.askInterval * 2, Self.lastAskInterval)
     return true
+  }
+
+  /// Returns whether to call a member again soon: it has just been asked for the first time, or has connected since. The
+  /// failure may be over then, and the member warns unless it learns that.
+  func isWorthRetrying(_ node: NodeID) -> Bool {
+    closed[node].map { $0.askInterval <= Self.firstAskInterval * 2 } ?? false
   }
 
   /// Whether the last call to a member has failed.
@@ -99,7 +108,7 @@ struct Reachability {
     closed[node] = nil
   }
 
-  /// A member asked this peer to connect.
+  /// A member has asked this peer to connect for longer than the grace.
   ///
   /// - Returns: whether it is the first one.
   mutating func reported(by node: NodeID, now: Instant) -> Bool {
@@ -107,10 +116,10 @@ struct Reachability {
     return reports.isEmpty
   }
 
-  /// A member asked this peer, which shares its address, to connect.
+  /// A member asked this peer to connect.
   ///
   /// - Returns: for how long the member has asked without connecting.
-  mutating func missedSharedAddress(_ node: NodeID, now: Instant) -> Duration {
+  mutating func missed(by node: NodeID, now: Instant) -> Duration {
     let first = misses[node]?.first ?? now
     misses[node] = (first, now)
     return now - first

@@ -34,12 +34,12 @@ import Testing
 
   @Test func aMemberThatMissesASharedAddressKeepsItsConnectionWithoutAWarning() {
     var reachability = Reachability()
-    #expect(reachability.missedSharedAddress(other, now: start) == .zero)
-    #expect(reachability.missedSharedAddress(other, now: start + .seconds(70)) == .seconds(70))
+    #expect(reachability.missed(by: other, now: start) == .zero)
+    #expect(reachability.missed(by: other, now: start + .seconds(70)) == .seconds(70))
     #expect(reachability.unable(now: start).isEmpty)
     #expect(reachability.dependents(now: start) == [other])
     _ = reachability.connected(from: other, now: start + .seconds(80))
-    #expect(reachability.missedSharedAddress(other, now: start + .seconds(90)) == .zero)
+    #expect(reachability.missed(by: other, now: start + .seconds(90)) == .zero)
     reachability.retain(now: start + .seconds(90) + Reachability.reportLifetime) { _ in true }
     #expect(reachability.dependents(now: start).isEmpty)
   }
@@ -55,6 +55,18 @@ import Testing
     _ = reachability.connected(from: other, now: start + .seconds(200))
     let isAsked = reachability.failed(to: other, now: start + .seconds(200))
     #expect(isAsked)
+  }
+
+  @Test func oneMoreCallFollowsAFirstRequestAndEachConnection() {
+    var reachability = Reachability()
+    #expect(!reachability.isWorthRetrying(other))
+    let retries = [0, 1, 3].map {
+      reachability.failed(to: other, now: start + .seconds($0))
+        && reachability.isWorthRetrying(other)
+    }
+    #expect(retries == [true, false, false])
+    _ = reachability.connected(from: other, now: start + .seconds(4))
+    #expect(reachability.isWorthRetrying(other))
   }
 
   @Test func whetherAMemberCanBeReachedByNowIsTriedNowAndThen() {
