@@ -3,7 +3,9 @@
 import collections
 import contextlib
 import json
+import os
 import select
+import shutil
 import socket
 import subprocess
 
@@ -103,6 +105,27 @@ class Flows(fleet.FleetCase):
             lambda: sum(line.get("dropped", 0) for line in self.logged()), 10, "a line that says so")
         self.assertEqual(refused(self.logged()) + dropped, 300)
         self.assertLess(len(self.logged()), 60)
+
+    @pytest.mark.full
+    def test_a_peer_counts_from_its_first_connection_after_a_crash(self):
+        """Traffic flows by the packet rules of the crashed peer while `nft` has not loaded the new ones."""
+        self.form()
+        gate, nft = self.lab.directory / "gate", self.lab.directory / "nft"
+        nft.write_text(
+            f'#!/bin/sh\n[ "$1" = -f ] || exec {shutil.which("nft")} "$@"\nscript=$(cat)\n'
+            f'case $script in *"table inet starling {{"*) while [ -e {gate} ]; do sleep 0.1; done ;; esac\n'
+            f'printf "%s\\n" "$script" | {shutil.which("nft")} "$@"\n')
+        nft.chmod(0o755)
+        gate.touch()
+        self.addCleanup(gate.unlink, missing_ok=True)
+        self.lab.wrapper = [*self.lab.wrapper, "env", f"PATH={self.lab.directory}:{os.environ['PATH']}"]
+        self.restart(self.a)
+        clusters.eventually(self.fetch, 30, "a request")
+        self.assertFalse(self.a.workloads["shop"][0].call(connects, self.story.address, 81))
+        gate.unlink()
+        clusters.eventually(
+            lambda: summed(self.flows("--failed"), "destination").get((f"{self.story.address}:81",)) == 1, 30,
+            "the refusal")
 
     def test_only_a_member_reads_the_flows_of_a_slice(self):
         self.form()

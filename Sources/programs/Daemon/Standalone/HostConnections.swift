@@ -16,6 +16,7 @@ actor HostConnections {
   private var borders: [SliceBorder] = []
   /// The last script that was tried, and the table's fingerprint after it. A crashed process may have left a table.
   private var loaded: (script: String, fingerprint: Int?)?
+  private var hasBegun = false
   private var isLoading = false
   private var retryAt = Instant.zero
   private var sweeper: ConnectionSweeper
@@ -25,6 +26,16 @@ actor HostConnections {
   init(_ book: ConnectionBook, dataDirectory: String) {
     self.book = book
     sweeper = ConnectionSweeper(folder: dataDirectory)
+  }
+
+  /// Begins to count before the first packet rules of this process are loaded, because those of a crashed one carry
+  /// traffic too. It runs no command, so traffic does not wait for it.
+  func begin(_ wanted: [HostSlice]) {
+    guard !exchange(&hasBegun, with: true), !wanted.isEmpty else { return }
+    (slices, borders) = (wanted, wanted.flatMap(\.borders))
+    // `load` reports a failure.
+    watch = try? ConnectionWatch(.border)
+    watch?.follow(borders)
   }
 
   /// Takes the slices whose packet rules are in force, and returns why connections could not be ended.

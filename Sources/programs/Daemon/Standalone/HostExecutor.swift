@@ -93,6 +93,7 @@ final class HostExecutor: PassExecutor {
   func configure(_ plan: ClusterPlan) async -> [Controller.Input] {
     let wanted = planner.withLock { $0.plan(plan) }
     keep(wanted.rules, plan.refusals.sorted { $0.key < $1.key }.flatMap(\.value))
+    await connections.begin(wanted.rules)
     let tunnels = gateways.apply(
       wanted.gateway, plan.view, wanted.needs, doubt: plan.doubt)
     let hostFailure = await host.keep(wanted.needs)
