@@ -179,6 +179,7 @@ final class TrafficInvariants: Observer {
       now >= max(rehearsal.expectations.calm, started.map { $0 + Expectations.recovery } ?? .zero)
     return members.first { other in
       other != site.name && !connected.contains(other)
+        && !site.tunnels.hasJustAnswered(other, to: site.name)
         && (mustHear || peer.hears(cluster: other, now: now))
         && slice?.member(other)?.gateway != nil
         && !rehearsal.expectations.isTrafficStopped(now: now)

@@ -32,6 +32,8 @@ final class Tunnels {
   private var ends: [TunnelEnd] = []
   /// The clusters that no packet reaches.
   private var severed: Set<String> = []
+  /// When a gateway of one cluster last changed its plan while its tunnel to another answered, keyed by both in that order.
+  private var changedAt: [[String]: Instant] = [:]
 
   init(_ simulation: Simulation) { self.simulation = simulation }
 
@@ -54,6 +56,9 @@ final class Tunnels {
 
   /// Makes a gateway run a plan with a private static key.
   func run(_ plan: GatewayPlan, key: [UInt8], at end: TunnelEnd) {
+    for tunnel in end.plan.peers where answers(tunnel, at: end) {
+      changedAt[[end.cluster, tunnel.cluster]] = simulation.now
+    }
     (end.plan, end.publicKey) = (plan, ToyGatewayCodec.publicKey(key))
     end.expiry = plan.slices.compactMap { ToyGatewayCodec.expiry(of: $0.identity) }.min() ?? .max
     changed()
@@ -65,6 +70,11 @@ final class Tunnels {
       && ends.contains {
         $0.publicKey == tunnel.staticKey && $0.accepts(end, at: now) && end.accepts($0, at: now)
       }
+  }
+
+  /// Returns true if `other` may have ended its tunnel to a cluster so lately that the cluster cannot know it yet.
+  func hasJustAnswered(_ other: String, to cluster: String) -> Bool {
+    changedAt[[other, cluster]].map { simulation.now - $0 < .seconds(1) } ?? false
   }
 
   /// Returns the tunnels of a cluster's gateways that answer.
