@@ -58,6 +58,30 @@ struct NodeDiversionsTests {
     #expect(all.deadline == nil)
   }
 
+  @Test func allConnectionsStayDivertedUntilKubeProxyHasTheFirstPod() {
+    let web = ServiceName(namespace: "shop", name: "web")
+    var all = NodeDiversions()
+    func diversion(to target: UInt32, permille: Int = 1000) -> Diversion {
+      Diversion(
+        slice: "blue", address: IPAddress(v4: 1), transport: .tcp, port: 80, permille: permille,
+        targets: [IPEndpoint(IPAddress(v4: target), port: 80)])
+    }
+    func targets(at seconds: Int, _ wanted: [Diversion], standbys: [Diversion]) -> [UInt32] {
+      _ = all.update(
+        .all, [web: wanted], standbys: [web: standbys], now: .zero + .seconds(seconds))
+      return all.all(of: web, in: "blue").flatMap(\.targets).map { UInt32($0.address.bytes[3]) }
+    }
+    // The last Pod terminates, and a new one gets ready. The other cluster replaces its Pod meanwhile.
+    #expect(targets(at: 0, [diversion(to: 2)], standbys: []) == [2])
+    #expect(targets(at: 10, [], standbys: [diversion(to: 2)]) == [2])
+    #expect(targets(at: 11, [], standbys: [diversion(to: 3)]) == [3])
+    #expect(all.deadline == Instant.zero + .seconds(12))
+    #expect(targets(at: 12, [], standbys: [diversion(to: 3)]) == [])
+    // The end of a drain needs no time, because kube-proxy has had the Pods all along.
+    #expect(targets(at: 20, [diversion(to: 3)], standbys: [diversion(to: 3)]) == [3])
+    #expect(targets(at: 21, [], standbys: [diversion(to: 3)]) == [])
+  }
+
   @Test func targetsWithoutAShareAreLeftOut() throws {
     let all = diversions(services: 1, endpoints: 1, permille: 0)
     let entry = try #require(all.json(of: "blue", on: "node0")?.array?.first)

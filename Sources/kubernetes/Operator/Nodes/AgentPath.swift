@@ -76,7 +76,7 @@ struct AgentPath: PathPlanner {
       .only(named.update(pass.plan, pass.placement, imports: pass.services.planned, now: pass.now)))
     let diverted = diversions.update(
       pass.hasSliceChanges ? .all : .only(pass.services.planned), pass.services.diversions,
-      now: pass.now)
+      standbys: pass.services.standbys, now: pass.now)
     if !diverted.isEmpty || pass.hasOtherDestinations { out.formUnion(.only(copying)) }
 
     let home = ObjectID(.namespaces, ObjectKey(name: pass.layout.pods.namespace))

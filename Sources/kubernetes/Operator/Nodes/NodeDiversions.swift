@@ -6,8 +6,10 @@ internal import Slices
 struct NodeDiversions: Sendable {
   private struct Entry: Hashable, Sendable {
     var diversion: Diversion
-    /// The end of a handover.
+    /// The end of a handover or of a return.
     var end: Instant?
+    /// True if the port has a ready Pod, and so a standby.
+    var hasPod = false
   }
 
   /// The endpoints of a slice's copied diversions together. It keeps a NodeNetwork below the size that etcd accepts.
@@ -15,6 +17,10 @@ struct NodeDiversions: Sendable {
   /// How long a diversion outlives the Service's last Pod. kube-proxy learns of the borrowed endpoints only then, and
   /// refuses connections until its next pass.
   static let handoverTime: Duration = .seconds(10)
+  /// How long all connections stay diverted after the Service's first ready Pod. kube-proxy may still have no endpoint, or
+  /// one that has exited: it applies changes at most once in `minSyncPeriod`, by default 1 s
+  /// (kubernetes.io/docs/reference/networking/virtual-ips).
+  static let returnTime: Duration = .seconds(2)
 
   private var entries: [ServiceName: [Entry]] = [:]
   /// The time at which each service's next handover ends.
@@ -25,19 +31,34 @@ struct NodeDiversions: Sendable {
   var services: [ServiceName] { Array(entries.keys) }
 
   /// Takes the diversions of some services from `all`, and returns the services for which nodes get others.
+  ///
+  /// - Parameter standbys: see `BorrowedEndpoints.standbys`.
   mutating func update(
-    _ services: Changes<ServiceName>, _ all: [ServiceName: [Diversion]], now: Instant
+    _ services: Changes<ServiceName>, _ all: [ServiceName: [Diversion]],
+    standbys: [ServiceName: [Diversion]] = [:], now: Instant
   ) -> Set<ServiceName> {
     let examined = services.elements(or: Set(all.keys).union(entries.keys))
     return examined.union(ends.filter { $0.value <= now }.keys).filter { service in
       let old = entries[service] ?? []
-      let new = (all[service] ?? []).compactMap { diversion -> Entry? in
-        guard diversion.isHandover else { return Entry(diversion: diversion) }
+      let spares = standbys[service] ?? []
+      let returns = spares.compactMap { standby -> Entry? in
+        guard let last = old.first(where: { $0.diversion.hasPort(of: standby) }),
+          last.diversion.permille == 1000,
+          let end = last.hasPod ? last.end : now + Self.returnTime, now < end
+        else { return nil }
+        return Entry(diversion: standby, end: end, hasPod: true)
+      }
+      var new = (all[service] ?? []).compactMap { diversion -> Entry? in
+        if returns.contains(where: { $0.diversion.hasPort(of: diversion) }) { return nil }
+        guard diversion.isHandover else {
+          return Entry(diversion: diversion, hasPod: spares.contains { $0.hasPort(of: diversion) })
+        }
         let last = old.first { $0.diversion.hasPort(of: diversion) }
         let end = last.flatMap { $0.diversion.isHandover ? $0.end : now + Self.handoverTime }
         if let end, now < end { return Entry(diversion: diversion, end: end) }
         return diversion.isOnlyForSessions ? Entry(diversion: diversion) : nil
       }
+      new += returns
       (entries[service], ends[service]) = (new.isEmpty ? nil : new, new.compactMap(\.end).min())
       return old != new
     }

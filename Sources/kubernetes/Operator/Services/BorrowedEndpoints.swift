@@ -53,6 +53,8 @@ struct BorrowedEndpoints {
 
   private(set) var desired: [DesiredObject] = []
   private(set) var diversions: [Diversion] = []
+  /// For each port with a ready Pod, the diversion that does without it.
+  private(set) var standbys: [Diversion] = []
   private(set) var door: NodeDoor?
   private(set) var decision = NameDecision()
   /// The Service's ports that no other cluster exports, such as `80/TCP`.
@@ -244,12 +246,12 @@ struct BorrowedEndpoints {
     let isListed = own.isEmpty || sharesLoad || givesWay
     let spare: Listing = !ready.isEmpty && allowsReserve ? .reserve : .withheld
     for target in selected { add(target, index, as: isListed ? .ready : spare) }
+    var replacements: [IPEndpoint] = []
     if !own.isEmpty {
       let next = selection(among: exports, own: [])
       let takesOver = input.isDeparting && sharesLoad && next.tolerated < .failing && !next.keptLast
-      for target in targets(of: next, among: exports, port) {
-        add(target, index, as: takesOver ? .ready : spare)
-      }
+      replacements = targets(of: next, among: exports, port)
+      for target in replacements { add(target, index, as: takesOver ? .ready : spare) }
     } else if !selected.isEmpty, input.own.isReachedFromOutside,
       !sharesLoad || input.own.object.spec["externalTrafficPolicy"] == "Local"
     {
@@ -262,7 +264,9 @@ struct BorrowedEndpoints {
       add(target, index, as: .held)
     }
     let localShare = current.shares.first { $0.cluster == cluster }?.count ?? 0
-    divert(port, from: own, keeping: localShare, to: selected, holders: holders)
+    diversions += divert(port, from: own, keeping: localShare, to: selected, holders: holders)
+    guard !ready.isEmpty, !replacements.isEmpty else { return }
+    standbys += divert(port, from: own, keeping: 0, to: replacements, holders: holders)
   }
 
   private var affinitySeconds: Int? { input.own.clientIPAffinitySeconds }
@@ -271,28 +275,27 @@ struct BorrowedEndpoints {
   /// needs none: it has no Pods, and kube-proxy places all of its clients.
   ///
   /// - Parameter share: the number of own endpoints that the policy selects.
-  private mutating func divert(
+  private func divert(
     _ port: K8s.Service.Port, from own: [IPEndpoint], keeping share: Int, to selected: [IPEndpoint],
     holders: [IPEndpoint]
-  ) {
+  ) -> [Diversion] {
     guard input.gateways == nil, !isRouted, let number = port.number,
       let transport = TransportProtocol(rawValue: port.transport)
-    else { return }
-    for address in input.own.clusterIPs {
+    else { return [] }
+    return input.own.clusterIPs.compactMap { address in
       let far = selected.filter { $0.address.family == address.family }.sorted()
       let near = own.filter { $0.address.family == address.family }
       let isLasting = affinitySeconds != nil && !input.own.isStandIn
-      guard !far.isEmpty || (isLasting && !near.isEmpty) else { continue }
+      guard !far.isEmpty || (isLasting && !near.isEmpty) else { return nil }
       let kept = holders.filter { isLasting && $0.address.family == address.family }
       let permille = Diversion.permille(
         selected: (share, far.count), listed: (near.count, sharesLoad ? far.count : 0))
-      diversions.append(
-        Diversion(
-          slice: input.slice.name, address: address, transport: transport, port: number,
-          permille: near.isEmpty ? 1000 : permille,
-          affinitySeconds: affinitySeconds, targets: far, holders: kept.sorted(),
-          local: sharesLoad && !hasDoor && !far.isEmpty ? near : [], isHandover: near.isEmpty,
-          isOnlyForSessions: isLasting && (near.isEmpty || far.isEmpty)))
+      return Diversion(
+        slice: input.slice.name, address: address, transport: transport, port: number,
+        permille: near.isEmpty ? 1000 : permille,
+        affinitySeconds: affinitySeconds, targets: far, holders: kept.sorted(),
+        local: sharesLoad && !hasDoor && !far.isEmpty ? near : [], isHandover: near.isEmpty,
+        isOnlyForSessions: isLasting && (near.isEmpty || far.isEmpty))
     }
   }
 

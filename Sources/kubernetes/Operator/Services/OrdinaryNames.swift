@@ -50,6 +50,7 @@ struct OrdinaryNames: Sendable {
     var dropsAlias = false
     var desired: [DesiredObject] = []
     var diversions: [Diversion] = []
+    var standbys: [Diversion] = []
     var door: NodeDoor?
     var decision: NameDecision?
     var statements: Set<EventRecorder.Statement> = []
@@ -307,7 +308,7 @@ struct OrdinaryNames: Sendable {
     (plan.desired, plan.diversions, plan.door) = (
       borrowed.desired, borrowed.diversions, borrowed.door
     )
-    plan.decision = borrowed.decision
+    (plan.standbys, plan.decision) = (borrowed.standbys, borrowed.decision)
     plan.statements.formUnion(borrowed.statements)
     guard isShared, !borrowed.unmatched.isEmpty else { return }
     notes.doesNotSpan(

@@ -67,6 +67,8 @@ public struct ServicePlanner: Sendable {
   private(set) var gatewayImports: [ServiceName: [GatewayImport]] = [:]
   /// The connections to users' Services that nodes have to divert to other clusters.
   private(set) var diversions: [ServiceName: [Diversion]] = [:]
+  /// See `BorrowedEndpoints.standbys`.
+  private(set) var standbys: [ServiceName: [Diversion]] = [:]
   /// What nodes do with the outside clients of users' Services.
   private(set) var doors: [ServiceName: NodeDoor] = [:]
   private(set) var nameDecisions: [ServiceName: NameDecision] = [:]
@@ -402,6 +404,7 @@ public struct ServicePlanner: Sendable {
         isDeparting: departing.contains(service)),
       quotas: &quotas)
     diversions[service] = plan.diversions.isEmpty ? nil : plan.diversions
+    standbys[service] = plan.standbys.isEmpty ? nil : plan.standbys
     doors[service] = plan.door
     nameDecisions[service] = plan.decision
     if !plan.statements.isEmpty { statements[service, default: []].formUnion(plan.statements) }
