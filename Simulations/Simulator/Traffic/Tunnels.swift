@@ -32,8 +32,8 @@ final class Tunnels {
   private var ends: [TunnelEnd] = []
   /// The clusters that no packet reaches.
   private var severed: Set<String> = []
-  /// When a gateway of one cluster last changed its plan while its tunnel to another answered, keyed by both in that order.
-  private var changedAt: [[String]: Instant] = [:]
+  /// When a gateway of one cluster last ended its tunnel to another by a new plan, keyed by both in that order.
+  private var endedAt: [[String]: Instant] = [:]
 
   init(_ simulation: Simulation) { self.simulation = simulation }
 
@@ -56,11 +56,12 @@ final class Tunnels {
 
   /// Makes a gateway run a plan with a private static key.
   func run(_ plan: GatewayPlan, key: [UInt8], at end: TunnelEnd) {
-    for tunnel in end.plan.peers where answers(tunnel, at: end) {
-      changedAt[[end.cluster, tunnel.cluster]] = simulation.now
-    }
+    let before = end.plan.peers.filter { answers($0, at: end) }
     (end.plan, end.publicKey) = (plan, ToyGatewayCodec.publicKey(key))
     end.expiry = plan.slices.compactMap { ToyGatewayCodec.expiry(of: $0.identity) }.min() ?? .max
+    for tunnel in before where !answers(tunnel, at: end) {
+      endedAt[[end.cluster, tunnel.cluster]] = simulation.now
+    }
     changed()
   }
 
@@ -72,9 +73,9 @@ final class Tunnels {
       }
   }
 
-  /// Returns true if `other` may have ended its tunnel to a cluster so lately that the cluster cannot know it yet.
+  /// Returns true if `other` has ended its tunnel to a cluster so lately that the cluster cannot know it yet.
   func hasJustAnswered(_ other: String, to cluster: String) -> Bool {
-    changedAt[[other, cluster]].map { simulation.now - $0 < .seconds(1) } ?? false
+    endedAt[[other, cluster]].map { simulation.now - $0 < .seconds(1) } ?? false
   }
 
   /// Returns the tunnels of a cluster's gateways that answer.
