@@ -54,6 +54,7 @@ actor HostConnections {
 
   /// Puts the table back if another program has changed it, or if `nft` has failed.
   func check() async {
+    guard hasBegun else { return }
     if problem != nil, retryAt <= SystemClock.instant { loaded = nil }
     if !borders.isEmpty, loaded?.fingerprint != HostKernel.fingerprint(of: FlowRules.tableName) {
       loaded = nil
