@@ -43,6 +43,21 @@ import Testing
 
   private var diversions: [Diversion] { world.planners["a"]?.diversions[Self.web] ?? [] }
 
+  @Test mutating func onlyConnectionsThatWouldWorkWaitForKubeProxyInAnotherCluster() {
+    func standbys(_ world: MCSWorld) -> [TransportProtocol] {
+      (world.planners["a"]?.standbys[Self.web] ?? []).map(\.transport)
+    }
+    export(ports: Self.both)
+    #expect(standbys(world) == [.tcp])
+    scale("a", to: 0)
+    #expect(standbys(world) == [])
+    scale("a", to: 1)
+    #expect(standbys(world) == [.tcp])
+    world.set(.access, to: ["mode": "Enforce", "rules": []])
+    world.settleAndRestart()
+    #expect(standbys(world) == [])
+  }
+
   /// The remote endpoints that kube-proxy has for a port of a Service.
   private func listed(_ service: String, port: String) -> [K8s.EndpointSlice.Endpoint] {
     world.borrowedSlices(service).filter { $0.port(named: port) != nil }.flatMap(\.endpoints)

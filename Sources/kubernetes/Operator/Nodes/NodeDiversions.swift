@@ -8,7 +8,7 @@ struct NodeDiversions: Sendable {
     var diversion: Diversion
     /// The end of a handover or of a return.
     var end: Instant?
-    /// True if the port has a ready Pod, and so a standby.
+    /// True if the port has a standby, and so a ready Pod.
     var hasPod = false
   }
 

@@ -53,7 +53,7 @@ struct BorrowedEndpoints {
 
   private(set) var desired: [DesiredObject] = []
   private(set) var diversions: [Diversion] = []
-  /// For each port with a ready Pod, the diversion that does without it.
+  /// For each port with a ready Pod, the diversion that does without it, if that would serve as well.
   private(set) var standbys: [Diversion] = []
   private(set) var door: NodeDoor?
   private(set) var decision = NameDecision()
@@ -250,8 +250,9 @@ struct BorrowedEndpoints {
     if !own.isEmpty {
       let next = selection(among: exports, own: [])
       let takesOver = input.isDeparting && sharesLoad && next.tolerated < .failing && !next.keptLast
-      replacements = targets(of: next, among: exports, port)
-      for target in replacements { add(target, index, as: takesOver ? .ready : spare) }
+      let successors = targets(of: next, among: exports, port)
+      for target in successors { add(target, index, as: takesOver ? .ready : spare) }
+      if !ready.isEmpty, canStandBy(next, for: port) { replacements = successors }
     } else if !selected.isEmpty, input.own.isReachedFromOutside,
       !sharesLoad || input.own.object.spec["externalTrafficPolicy"] == "Local"
     {
@@ -265,8 +266,20 @@ struct BorrowedEndpoints {
     }
     let localShare = current.shares.first { $0.cluster == cluster }?.count ?? 0
     diversions += divert(port, from: own, keeping: localShare, to: selected, holders: holders)
-    guard !ready.isEmpty, !replacements.isEmpty else { return }
-    standbys += divert(port, from: own, keeping: 0, to: replacements, holders: holders)
+    guard !replacements.isEmpty else { return }
+    let all = divert(port, from: own, keeping: 0, to: replacements, holders: holders)
+    standbys += all.filter { !$0.isHandover && !$0.targets.isEmpty }
+  }
+
+  /// A last resort must not get connections that a ready Pod may serve. Neither may a flow of datagrams be diverted, because
+  /// kube-proxy brings it back only when the Service's endpoints change.
+  private func canStandBy(_ next: EndpointSelection, for port: K8s.Service.Port) -> Bool {
+    let access = input.slice.access
+    let isForbidden =
+      access.mode == .enforce
+      && access.rules(from: cluster, to: name, ports: input.imported.ports).isEmpty
+    return port.transport != "UDP" && !isForbidden && next.tolerated == .answering
+      && !next.keptLast && input.reachability.demoted.isDisjoint(with: next.clusters)
   }
 
   private var affinitySeconds: Int? { input.own.clientIPAffinitySeconds }
