@@ -1,5 +1,8 @@
-"""Installed programs run the tour on a machine that has no clone, no build folder and no Swift."""
+"""Installed programs run the tour on a machine that has no clone, no build folder and no Swift.
 
+STARLING_TEST_RELEASE names a folder that `deploy/release` has made. Without it, the package has the programs under test."""
+
+import os
 import pathlib
 import platform
 import shlex
@@ -35,15 +38,22 @@ def run_tour(install, folder, **folders):
     assert "hello from eu\n" in output
 
 
-def test_from_the_package(tmp_path, monkeypatch):
-    needs.programs("clang", "nm", "strip", "dpkg")
+@pytest.fixture
+def package(tmp_path, monkeypatch):
+    architecture = images.ARCHITECTURES[platform.machine()]
+    if release := os.environ.get("STARLING_TEST_RELEASE"):
+        return pathlib.Path(release).resolve() / f"starling_{images.version()}_{architecture}.deb"
+    needs.programs("clang", "nm", "strip")
     needs.success("read licenses", "dpkg-query", "--status", "icu-devtools", "libyaml-0-2")
     # dpkg-deb(1). To pack and unpack a program of the quick build takes minutes.
     monkeypatch.setenv("DPKG_DEB_COMPRESSOR_TYPE", "none")
-    architecture = images.ARCHITECTURES[platform.machine()]
-    package = debian.build(tmp_path, architecture, images.version(), "A <a@example.org>", 0)
+    return debian.build(tmp_path, architecture, images.version(), "A <a@example.org>", 0)
+
+
+def test_from_the_package(package):
+    needs.programs("dpkg")
     install = f"cp -a /run/dpkg /var/lib\ndpkg --log=/dev/null --no-triggers --install /run/files/{package.name}\n"
-    run_tour(install, "/usr/bin", dpkg="/var/lib/dpkg", files=tmp_path)
+    run_tour(install, "/usr/bin", dpkg="/var/lib/dpkg", files=package.parent)
 
 
 def test_from_a_git_url():
