@@ -135,7 +135,7 @@ def test_the_last_pod_serves_while_it_terminates(twins):
 def test_a_cluster_ip_loses_its_last_pod_and_gets_a_new_one(twins):
     """An outside Pod is worse off at both changes until the peer reacts: `test_twins_outages.py` expects that."""
     twins.here.apply(*services(type="ClusterIP"))
-    twins.wait_for_borrowed("serving")
+    twins.wait_for_borrowed("terminating")
     pod, = twins.here.items("pods", "-l", "app=server")
     none = manifest("v1", "ResourceQuota", {"name": "none"}, spec={"hard": {"pods": "0"}})
     with twins.calls(["member", "host"], ["new", "kept"]) as calls:
@@ -143,7 +143,8 @@ def test_a_cluster_ip_loses_its_last_pod_and_gets_a_new_one(twins):
             twins.here.kubectl("wait", "quota/none", "--for=jsonpath={.status.hard.pods}=0")
             twins.here.kubectl("delete", "pod", pod["metadata"]["name"], "--grace-period=45", "--wait=false")
             twins.here.scale(0)
-        twins.wait_for_borrowed("serving", False)
+        # The reserve goes. The UDP Service then lists the endpoint of its diverted flows as serving, and not as terminating.
+        twins.wait_for_borrowed("terminating", False)
         calls.wait_for_answers(SERVICE, "there", modes=["new"])
         with twins.calls(["outsider"]) as outside:
             outside.wait_for_answers(SERVICE, "here")
