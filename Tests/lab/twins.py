@@ -136,7 +136,8 @@ class Twins:
         def is_listed() -> bool:
             found = self.here.items("endpointslices", "-l",
                                     "kubernetes.io/service-name in (web,echo),starling.dev/import")
-            return any(endpoint["conditions"].get(condition) for one in found for endpoint in one.get("endpoints") or [])
+            endpoints = [endpoint for one in found for endpoint in one.get("endpoints") or []]
+            return any(endpoint["conditions"].get(condition) for endpoint in endpoints)
         eventually(lambda: is_listed() == exists, WAIT_SECONDS, f"borrowed endpoints are {condition}: {exists}", 0.5)
 
     def wait_until_served(self) -> None:
