@@ -143,7 +143,7 @@ def test_a_cluster_ip_loses_its_last_pod_and_gets_a_new_one(twins):
             twins.here.kubectl("wait", "quota/none", "--for=jsonpath={.status.hard.pods}=0")
             twins.here.kubectl("delete", "pod", pod["metadata"]["name"], "--grace-period=45", "--wait=false")
             twins.here.scale(0)
-        # The reserve goes. The UDP Service then lists the endpoint of its diverted flows as serving, and not as terminating.
+        # The reserve goes. The endpoint of diverted UDP flows is then listed as serving, but not as terminating.
         twins.wait_for_borrowed("terminating", False)
         calls.wait_for_answers(SERVICE, "there", modes=["new"])
         with twins.calls(["outsider"]) as outside:
