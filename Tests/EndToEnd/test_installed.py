@@ -1,6 +1,6 @@
 """Installed programs run the tour on a machine that has no clone, no build folder and no Swift.
 
-STARLING_TEST_RELEASE names a folder that `deploy/release` has made. Without it, the package has the programs under test."""
+STARLING_TEST_RELEASE names a folder of `deploy/release`. Without it, the package has the programs under test."""
 
 import os
 import pathlib
