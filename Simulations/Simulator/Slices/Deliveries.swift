@@ -1,4 +1,5 @@
 internal import Base
+internal import Membership
 internal import Peer
 
 /// When the simulated network last delivered a message of each cluster to one process.
@@ -19,12 +20,17 @@ struct Deliveries {
   }
 
   /// A stream with losses can deliver long after its sender has stopped or paused. That ends no silence, and neither does a
-  /// sender that cannot be asked.
+  /// sender that cannot be asked. On a link with losses, only an ack shows that it can.
   mutating func note(_ input: Peer.Input, _ simulation: Simulation) {
     let now = simulation.now
-    guard case .received(let sender, _) = input, let index = simulation.indices[sender],
+    guard case .received(let sender, let messages) = input, let index = simulation.indices[sender],
       simulation.machines[index].isUp, simulation.machines[index].pausedUntil <= now,
       !simulation.network.isCut(machine, index)
+    else { return }
+    let isAck = messages.contains { if case .membership(.ack) = $0 { true } else { false } }
+    guard
+      isAck
+        || simulation.network.loss(machine, index) + simulation.network.loss(index, machine) == 0
     else { return }
     if now - latest[sender, default: start] >= Self.patience { returns[sender] = now }
     latest[sender] = now
