@@ -167,12 +167,38 @@ private struct SpreadWorld {
     #expect(spread.published?.pods == .failing)
   }
 
-  @Test func aVersionThatFitsNowhereLowersNoCount() throws {
+  @Test(arguments: [false, true]) func aVersionThatFitsNowhereLowersNoCount(restarts: Bool) throws {
     var spread = try SpreadWorld()
     spread.own.rollout = .init(oldPods: 1, maxUnavailable: 1)
     (spread.own.fitting, spread.own.ready) = (1, 1)
+    spread.run(for: 2)
+    if restarts { spread.world.restart() }
     #expect(spread.run(for: 100) == 2)
     #expect(spread.published?.ceiling == nil && spread.published?.pods == .failing)
+  }
+
+  @Test(arguments: [false, true])
+  func roomThatWentJustBeforeARolloutIsNoFaultOfTheVersion(restarts: Bool) throws {
+    var spread = try SpreadWorld()
+    (spread.own.fitting, spread.own.ready) = (1, 1)
+    spread.run(for: 2)
+    spread.own.rollout = .init(oldPods: 1, maxUnavailable: 1)
+    spread.run(for: 2)
+    if restarts { spread.world.restart() }
+    #expect(spread.run(for: 100) == 1)
+    #expect(spread.published?.ceiling == 1 && spread.published?.pods != .failing)
+  }
+
+  @Test func thePeakOfAnEarlierRolloutLowersNoCount() throws {
+    var spread = try SpreadWorld()
+    spread.own.ready = 0
+    spread.run(for: 2)
+    spread.own.rollout = .init(oldPods: 1, maxUnavailable: 1)
+    spread.run(for: 2)
+    #expect(spread.published?.peak == 0)
+    spread.world.restart()
+    (spread.own.fitting, spread.own.ready) = (1, 1)
+    #expect(spread.run(for: 100) == 2 && spread.published?.ceiling == nil)
   }
 
   @Test func aBlockedRolloutGivesUpOnePodAfterItsReplacementIsReady() throws {

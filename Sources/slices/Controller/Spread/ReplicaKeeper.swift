@@ -44,6 +44,7 @@ struct ReplicaKeeper: Sendable {
     room.observe(workload, spread, isRefused: isRefused, published: published, &waits)
     readiness.observe(workload, spread, room: room.room, published: published, &waits)
     report.ceiling = room.ceiling.map(bounded)
+    if workload.rollout != nil, room.peak < workload.replicas { report.peak = bounded(room.peak) }
     report.working = (readiness.working ?? room.surgeLimit).map(bounded)
     if workload.state != .notKubernetes { report.pods = pods }
     (previous, nextDeadline) = (workload, waits.next)

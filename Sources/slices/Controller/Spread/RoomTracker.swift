@@ -22,6 +22,8 @@ struct RoomTracker: Sendable {
   private(set) var surgeLimit: Int?
   /// True if the Pod for which `surgeLimit` made room does not get ready.
   private(set) var isSurgeFailing = false
+  /// The most ready Pods since just before the rollout.
+  private(set) var peak = 0
 
   private var previous: LocalDeployment?
   /// The revision of the rollout under way.
@@ -32,8 +34,6 @@ struct RoomTracker: Sendable {
   private var movedAt = Instant.zero
   private var completedAt: Instant?
   private var retry: (room: Int, until: Instant)?
-  /// The most ready Pods since just before the rollout.
-  private var peak = 0
 
   /// - Parameters:
   ///   - isRefused: whether a higher count has yet to be accepted. That is a lack of room too.
@@ -48,7 +48,9 @@ struct RoomTracker: Sendable {
     }
     (room, isSurgeFailing) = (workload.fitting, false)
     if let rollout = workload.rollout {
-      peak = previous == nil ? workload.replicas : max(peak, workload.ready)
+      // A published peak that Pods have passed may be that of an earlier rollout.
+      let inherited = published?.peak.flatMap { $0 >= workload.ready ? $0 : nil }
+      peak = previous == nil ? inherited ?? workload.replicas : max(peak, workload.ready)
       // Where the rollout has ended Pods whose successors do not fit, the fault is the new version's.
       if let fitting = room, fitting >= workload.replicas - rollout.maxUnavailable {
         room = peak < workload.replicas ? max(peak, fitting) : nil

@@ -45,6 +45,8 @@ public struct ReplicaReport: Hashable, Sendable {
   public var pods: Pods?
   /// While Pods fail or are blocked: the replicas that are to stay if other clusters can run the rest.
   public var working: Int?
+  /// In a rollout: the most ready Pods since just before it, while that is less than `replicas`.
+  public var peak: Int?
 
   public init(_ state: State) { self.state = state }
 
@@ -69,6 +71,7 @@ extension ReplicaReport: SliceSection {
     share = reader.integer("share", in: counts) ?? 0
     pods = reader.string("pods").map { Pods(rawValue: $0) ?? .untried }
     working = reader.integer("working", in: counts)
+    peak = reader.integer("peak", in: counts)
   }
 
   package func write(_ writer: inout FieldWriter) {
@@ -80,6 +83,7 @@ extension ReplicaReport: SliceSection {
     writer.put("share", share, default: 0)
     if let pods { writer.put("pods", .string(pods.rawValue)) }
     if let working { writer.put("working", .integer(Int64(working))) }
+    if let peak { writer.put("peak", .integer(Int64(peak))) }
   }
 }
 
