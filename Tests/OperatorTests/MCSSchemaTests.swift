@@ -45,7 +45,7 @@ import Testing
     var changed: Set = [change]
     for _ in 0..<8 {
       let objects = try #require(world.objects["a"])
-      planner.observe(.only(changed), in: objects, world.view, ViewChange())
+      planner.observe(.only(changed), in: objects, world.view, ViewChange(), now: world.now)
       _ = planner.readExports(objects, world.view)
       let actions = planner.plan(
         objects, world.view, reachability: [:], refusals: [:], now: world.now)

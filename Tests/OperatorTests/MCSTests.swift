@@ -201,7 +201,7 @@ import Testing
     try export("web", from: "b")
     let objects = try #require(world.objects["a"])
     var planner = ServicePlanner(.init(cluster: "a", consent: .all))
-    planner.observe(.all, in: objects, world.view, nil)
+    planner.observe(.all, in: objects, world.view, nil, now: world.now)
     _ = planner.readExports(objects, world.view)
     let actions = planner.plan(
       objects, world.view, reachability: [:], refusals: [:], now: world.now)
@@ -212,7 +212,7 @@ import Testing
 
     world.apply([RegisterWrite(path: "slice/blue/exports", value: ["servicesPerCluster": 30])])
     try export("many-0", from: "b")
-    planner.observe(.all, in: objects, world.view, nil)
+    planner.observe(.all, in: objects, world.view, nil, now: world.now)
     _ = planner.readExports(objects, world.view)
     let imports = planner.plan(
       objects, world.view, reachability: [:], refusals: [:], now: world.now

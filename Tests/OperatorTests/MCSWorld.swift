@@ -211,7 +211,7 @@ struct MCSWorld {
       change = view.update(paths: changedPaths[cluster] ?? [], from: registers)
     }
     planner.observe(
-      isNew ? .all : .only(changedObjects[cluster] ?? []), in: observed, view, change)
+      isNew ? .all : .only(changedObjects[cluster] ?? []), in: observed, view, change, now: now)
     let exports = planner.readExports(observed, view)
     var allotted = allocators[cluster] ?? [:]
     let again = ServiceExportReconciler.plan(

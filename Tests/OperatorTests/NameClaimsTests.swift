@@ -82,9 +82,9 @@ import Testing
     world.settle()
     world.put(.namespaces, "", "shop", in: "a")
     world.export("later", in: "b")
-    world.settle()
+    world.wait(NewNamespaces.milliseconds - 1000)
     #expect(world.hasService("later"))
-    expectFree(for: NameClaims.pauseMilliseconds - 1000)
+    expectFree(for: NameClaims.pauseMilliseconds - NewNamespaces.milliseconds)
   }
 
   @Test mutating func aRestoreFreesTheNameUntilItsPodsStopComing() {

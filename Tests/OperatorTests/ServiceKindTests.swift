@@ -166,7 +166,7 @@ import Testing
     // Condition, Event and `starling explain` have the same reason.
     let objects = try #require(world.objects["a"])
     var planner = ServicePlanner(.init(cluster: "a", consent: .all))
-    planner.observe(.all, in: objects, world.view, nil)
+    planner.observe(.all, in: objects, world.view, nil, now: world.now)
     _ = planner.readExports(objects, world.view)
     _ = planner.plan(objects, world.view, reachability: [:], refusals: [:], now: world.now)
     #expect(planner.refusals.map(\.service.name) == ["many", "out", "web"])

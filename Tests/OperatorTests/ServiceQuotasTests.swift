@@ -53,6 +53,35 @@ import Testing
     #expect(names == ["api"])
   }
 
+  private mutating func createTheNamespaceAgain() {
+    world.remove(.namespaces, "shop", namespace: "", in: "a")
+    world.wait(NameClaims.pauseMilliseconds)
+    world.put(.namespaces, "", "shop", in: "a")
+    world.wait(NewNamespaces.milliseconds - 1)
+    #expect(names.isEmpty && world.planners["a"]?.importing["shop"] == nil)
+    #expect(world.planners["a"]?.namespaces["shop"] == "blue")
+    #expect(world.planners["a"]?.recheckAfter == .milliseconds(1))
+  }
+
+  @Test(arguments: [("100", 2), ("3", 0)])
+  mutating func importsEnterANewNamespaceAfterItsQuota(quota: String, addresses: Int) {
+    createTheNamespaceAgain()
+    world.put(
+      .resourceQuotas, "shop", "team", ["spec": ["hard": .texts(["services": quota])]], in: "a")
+    world.settle()
+    #expect(names.count == addresses && world.planners["a"]?.addresses["blue"]?.count == 2)
+    #expect(world.warnings(about: "web") == [])
+  }
+
+  @Test(arguments: ["time", "a Service", "a restart"])
+  mutating func aNewNamespaceWithoutAQuotaGetsItsImports(after event: String) {
+    createTheNamespaceAgain()
+    if event == "a Service" { world.service("own", in: "a") }
+    if event == "a restart" { world.restart("a") }
+    world.wait(event == "time" ? 1 : 0)
+    #expect(names.count { $0.hasPrefix("starling-") } == 2)
+  }
+
   @Test mutating func aMovedAddressIsAWarningUntilTheTeamAcceptsIt() throws {
     world.settle()
     limit("3")

@@ -95,7 +95,7 @@ import Testing
     configuration.usesKubeDNS = true
     var planner = ServicePlanner(configuration)
     let objects = try #require(world.objects["a"])
-    planner.observe(.all, in: objects, world.view, nil)
+    planner.observe(.all, in: objects, world.view, nil, now: world.now)
     _ = planner.readExports(objects, world.view)
     _ = planner.plan(objects, world.view, reachability: [:], refusals: [:], now: world.now)
     let warnings = planner.statements.values.joined().filter(\.isWarning)

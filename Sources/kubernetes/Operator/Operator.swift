@@ -176,7 +176,7 @@ public struct Operator: Sendable {
     if let objects {
       let observation = complete(observation, objects)
       completed = observation
-      describeServices(objects, observation, in: &local)
+      describeServices(objects, observation, now: now.wall, in: &local)
       replicas.complete(
         &local, services, observation.view, objects, changed: changed, effects: &effects)
       // The addresses in an outdated slice are adopted when its definition arrives.
@@ -207,7 +207,7 @@ public struct Operator: Sendable {
       local.replicas != nil && nodes.rollout.hasAgents && objects?.isServed(.sliceGateways) == true
     local.tunnels = gateways.tunnels(observation.view, willReport: willReport, now: now.instant)
     local.serviceAddresses = services.addresses
-    if objects != nil { local.importedNamespaces = Set(services.namespaces.keys) }
+    if objects != nil { local.importedNamespaces = Set(services.importing.keys) }
     local.reached = services.localEndpoints
     return local
   }
@@ -232,9 +232,10 @@ public struct Operator: Sendable {
   }
 
   private mutating func describeServices(
-    _ objects: ClusterObjects, _ observation: Observation, in local: inout LocalCluster
+    _ objects: ClusterObjects, _ observation: Observation, now: WallTime,
+    in local: inout LocalCluster
   ) {
-    services.observe(changed, in: objects, observation.view, observation.change)
+    services.observe(changed, in: objects, observation.view, observation.change, now: now)
     let exports = services.readExports(objects, observation.view)
     local.services = exports.services
     local.compared = .only(exports.only)

@@ -69,9 +69,7 @@ struct NameClaims: Sendable {
       add("the namespace is being restored", at: restore.latest, lasting: Restores.milliseconds)
     }
     // Any tool restores a namespace before its Services, and the other clusters have gone on exporting.
-    if have == nil, let start = input.namespace?.object.createdMilliseconds,
-      input.imported?.exports.contains(where: { $0.createdMilliseconds < start }) == true
-    {
+    if have == nil, let start = input.imported.flatMap({ input.namespace?.creation(after: $0) }) {
       add("the namespace is new", at: start)
     }
     return claims.first { $0.time.contains(input.now) }

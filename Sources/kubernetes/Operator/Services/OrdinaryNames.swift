@@ -342,6 +342,12 @@ extension K8s.Namespace {
   func standInWish(for name: String) -> String? {
     object.metadata.at("labels", ObjectNames.standInWish + name)?.string
   }
+
+  /// Returns the wall-clock milliseconds of its creation; `nil` if no export of the service is older.
+  func creation(after imported: ServiceImport) -> UInt64? {
+    let start = object.createdMilliseconds
+    return imported.exports.contains { $0.createdMilliseconds < start } ? start : nil
+  }
 }
 
 extension K8s.Service {

@@ -50,6 +50,8 @@ public struct ServicePlanner: Sendable {
   public let configuration: Configuration
   /// The slice of each namespace that takes part.
   public private(set) var namespaces: [String: String] = [:]
+  /// The same without the namespaces that get no imports yet.
+  private(set) var importing: [String: String] = [:]
   /// The addresses of derived Services, keyed by slice. Names resolve to these addresses in this cluster.
   public private(set) var addresses: [String: [ServiceName: [IPAddress]]] = [:]
   /// Services whose `addresses` changed in the last `readExports`.
@@ -102,6 +104,7 @@ public struct ServicePlanner: Sendable {
   private var aliases: [String: [ServiceAlias]] = [:]
   private var shares = AddressShares()
   private var quotas = ServiceQuotas()
+  private var newNamespaces = NewNamespaces()
   private var schema = MCSSchema()
   private var isComplete = true
   private var isFirst = true
@@ -126,7 +129,7 @@ public struct ServicePlanner: Sendable {
   ///   - change: the change of the view; `nil` if the whole view may have changed.
   public mutating func observe(
     _ changed: Changes<ObjectID>, in objects: ClusterObjects, _ view: ClustersetView,
-    _ change: ViewChange?
+    _ change: ViewChange?, now: WallTime
   ) {
     let isComplete = sources.allSatisfy { objects.isComplete($0) }
     let changed = isFirst ? .all : changed
@@ -158,7 +161,7 @@ public struct ServicePlanner: Sendable {
     updateSchema(changed, objects)
     updateOptOuts(changed, objects)
     invalidatePodBackedServices(changed)
-    updateNamespaces(changed, objects, view, change)
+    updateNamespaces(changed, objects, view, change, now: now)
     updateView(view, change)
     isFirst = false
   }
@@ -215,17 +218,36 @@ public struct ServicePlanner: Sendable {
 
   private mutating func updateNamespaces(
     _ changed: Changes<ObjectID>, _ objects: ClusterObjects, _ view: ClustersetView,
-    _ change: ViewChange?
+    _ change: ViewChange?, now: WallTime
   ) {
     let mayDiffer = change?.slices.isEmpty != true || changed.contains { $0.type == .namespaces }
-    guard mayDiffer else { return }
-    let old = namespaces
-    namespaces = ExportReader.slices(
-      objects, view, configuration.cluster, configuration.consent, home: configuration.home)
-    let moved = Set(old.keys).union(namespaces.keys).filter { old[$0] != namespaces[$0] }
+    if mayDiffer {
+      let old = namespaces
+      namespaces = ExportReader.slices(
+        objects, view, configuration.cluster, configuration.consent, home: configuration.home)
+      invalidate(between: old, and: namespaces, view)
+      // An earlier process may have made the imports already.
+      for (name, slice) in isFirst ? [:] : namespaces where old[name] == nil {
+        guard let namespace = objects.get(K8s.Namespace.self, ObjectKey(name: name)),
+          let slice = view.slices[slice]
+        else { continue }
+        newNamespaces.add(namespace, to: slice, now: now)
+      }
+    }
+    guard newNamespaces.release(in: objects, now: now) || mayDiffer else { return }
+    let old = importing
+    importing = namespaces.filter { !newNamespaces.contains($0.key) }
+    invalidate(between: old, and: importing, view)
+  }
+
+  /// Plans the services of the namespaces whose slice differs.
+  private mutating func invalidate(
+    between old: [String: String], and new: [String: String], _ view: ClustersetView
+  ) {
+    let moved = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }
     guard !moved.isEmpty else { return }
     // A slice has copies and home imports while any namespace takes part in it.
-    for name in Set(old.values).symmetricDifference(namespaces.values) {
+    for name in Set(old.values).symmetricDifference(new.values) {
       dirty.formUnion(view.slices[name]?.services.map(\.service) ?? [])
     }
     dirty.formUnion(index.services.filter { moved.contains($0.namespace) })
@@ -328,7 +350,7 @@ public struct ServicePlanner: Sendable {
     if configuration.dataPath == .gateways { input.gateways = gateways }
     input.home = configuration.home
     input.displaced = displaceAddresses(objects, view)
-    let imports = ImportPlanner(view, objects, index, input, namespaces: namespaces, only: dirty)
+    let imports = ImportPlanner(view, objects, index, input, namespaces: importing, only: dirty)
     for service in dirty { gatewayImports[service] = imports.gatewayImports[service] }
     let statuses = ExportStatus.desired(
       dirty.compactMap { entries[$0]?.finding }, view, objects, cluster: configuration.cluster,
@@ -376,7 +398,9 @@ public struct ServicePlanner: Sendable {
       }
     }
     (dirty, hasPlanned) = ([], true)
-    recheckAfter = [names.delay(from: now), quotas.delay(from: now)].compactMap { $0 }.min()
+    recheckAfter = [
+      names.delay(from: now), quotas.delay(from: now), newNamespaces.delay(from: now),
+    ].compactMap { $0 }.min()
     let flooding = view.slices.mapValues(\.clustersOverExportLimit)
     return roundRobin(unsettled).compactMap { entries[$0] }.flatMap { entry in
       guard let slice = entry.slice, let source = entry.source, !entry.isShared,
@@ -398,7 +422,7 @@ public struct ServicePlanner: Sendable {
     let plan = names.plan(
       OrdinaryNames.Input(
         parts: EndpointParts(service: service, objects: objects, index: index),
-        slice: namespaces[service.namespace].flatMap { view.slices[$0] }, planning: input,
+        slice: importing[service.namespace].flatMap { view.slices[$0] }, planning: input,
         gatewayImports: gatewayImports[service] ?? [], usesKubeDNS: configuration.usesKubeDNS,
         isFirst: !hasPlanned, hasCurrentNodes: hasCurrentNodes,
         isDeparting: departing.contains(service)),
@@ -502,7 +526,7 @@ public struct ServicePlanner: Sendable {
     of service: ServiceName, _ objects: ClusterObjects, _ view: ClustersetView
   ) {
     let home = homeImport(service, view)
-    let slice = namespaces[service.namespace] ?? nameCopy(service, view)?.slice.name
+    let slice = importing[service.namespace] ?? nameCopy(service, view)?.slice.name
     let new =
       imported(service, view).map {
         ImportPlanner.addresses(of: $0, in: objects, home: configuration.home)
@@ -526,11 +550,11 @@ public struct ServicePlanner: Sendable {
   }
 
   private func nameCopy(_ service: ServiceName, _ view: ClustersetView) -> NameCopy? {
-    NameCopy(service, in: view, namespaces: namespaces, configuration)
+    NameCopy(service, in: view, namespaces: importing, configuration)
   }
 
   private func imported(_ service: ServiceName, _ view: ClustersetView) -> ServiceImport? {
-    guard let slice = namespaces[service.namespace].flatMap({ view.slices[$0] }),
+    guard let slice = importing[service.namespace].flatMap({ view.slices[$0] }),
       slice.isActive(configuration.cluster)
     else { return nil }
     return slice.service(service)

@@ -1,0 +1,46 @@
+internal import Base
+internal import Kubernetes
+internal import Slices
+
+/// The namespaces that get no imports yet, because their ResourceQuota may be on its way.
+///
+/// Helm and restores create a namespace, its quota and its Services in a row. Imports that got ahead of the quota would take
+/// the places of those Services. Meanwhile the names of the imports resolve as they did without the namespace.
+struct NewNamespaces: Sendable {
+  /// The longest wait. The time of a namespace's creation is in whole seconds.
+  static let milliseconds: UInt64 = 3_000
+
+  /// The wall-clock milliseconds in which each namespace waits.
+  private var waits: [String: Range<UInt64>] = [:]
+
+  func contains(_ namespace: String) -> Bool { waits[namespace] != nil }
+
+  /// Notes a namespace that has entered a slice. It waits if it is new, and imports are there before it.
+  mutating func add(_ namespace: K8s.Namespace, to slice: SliceView, now: WallTime) {
+    let (start, span) = (namespace.object.createdMilliseconds, Self.milliseconds)
+    // The API server's clock may be ahead.
+    let time = start - min(start, span)..<start + span
+    guard time.contains(now.milliseconds),
+      slice.services.contains(where: {
+        $0.service.namespace == namespace.name && namespace.creation(after: $0) != nil
+      })
+    else { return }
+    waits[namespace.name] = time
+  }
+
+  /// Ends the waits that are over, and those of namespaces with a quota or a Service. Returns true if any has ended.
+  mutating func release(in objects: ClusterObjects, now: WallTime) -> Bool {
+    guard !waits.isEmpty else { return false }
+    let count = waits.count
+    waits = waits.filter { $0.value.contains(now.milliseconds) }
+    for type in [ResourceType.resourceQuotas, .services] {
+      for key in objects[type]?.keys ?? [] { waits[key.namespace] = nil }
+    }
+    return waits.count < count
+  }
+
+  /// Returns the time until the next wait is over.
+  func delay(from now: WallTime) -> Duration? {
+    waits.values.map(\.upperBound).min().map { .milliseconds($0 - min($0, now.milliseconds)) }
+  }
+}
