@@ -7,7 +7,6 @@ import pathlib
 import platform
 import shlex
 import shutil
-import subprocess
 
 import pytest
 
@@ -16,6 +15,7 @@ from lab import guides, needs
 
 pytestmark = pytest.mark.slow
 
+BUILD_SECONDS = 3600
 # What is installed ends with the test.
 WRITABLE = """
 mkdir /run/usr /run/work
@@ -56,15 +56,17 @@ def test_from_the_package(package):
     run_tour(install, "/usr/bin", dpkg="/var/lib/dpkg", files=package.parent)
 
 
-def test_from_a_git_url():
-    """The build is the one that this test is given."""
+@pytest.mark.builds
+@pytest.mark.timeout(BUILD_SECONDS + 600)
+def test_from_a_git_url(tmp_path):
+    """The guide's commands build the last commit. What they install lands in `installed`."""
+    needs.mounts()
     needs.success("find the repository", "git", "-C", str(guides.ROOT), "rev-parse", "HEAD")
-    question = ["git", "rev-parse", "--path-format=absolute", "--git-common-dir"]
-    history = subprocess.check_output(question, cwd=guides.ROOT, text=True).strip()
-    build = """
-cd /run/home && URL=file:///run/history
-git config --global safe.directory /run/history
-deploy/build() { [ -x deploy/build ] && echo /run/clone/.build/release; }
+    aside = f"""
+cd {shlex.quote(str(tmp_path))} && mkdir installed work
+mount -t overlay -o lowerdir=/usr/local/bin,upperdir=installed,workdir=work none /usr/local/bin
 """
-    install = build + guides.script("docs/guides/install.md", "The programs") + "rm -r /run/home/starling\n"
-    run_tour(install, "/usr/local/bin", history=history)
+    guides.run(aside + guides.script("docs/guides/install.md", "The programs"),
+               dict(os.environ, URL=guides.ROOT.as_uri()), BUILD_SECONDS, ["unshare", "--mount"])
+    shutil.rmtree(tmp_path / "starling")
+    run_tour("cp -a /run/installed/. /usr/local/bin\n", "/usr/local/bin", installed=tmp_path / "installed")

@@ -16,7 +16,7 @@ SHIPPED = ["starling", "starling-node", "starling-cni"]
 # The marks of the tests on hosts and on clusters.
 USUAL = ("not kubernetes and not full and not slow", "kubernetes and smoke")
 FULL = ("not kubernetes and not slow", "kubernetes and not slow")
-SLOW = ("not kubernetes and slow", "kubernetes and slow")
+SLOW = ("not kubernetes and slow and not builds", "kubernetes and slow")
 
 # The targets in Tests/Adapters.
 ADAPTER_TESTS = r"(Admin|API|Daemon|Host|Identity|PeerIO|TunnelIO)Tests\."
@@ -83,6 +83,9 @@ class Tiers:
             self._pytest("release-hosts", USUAL[0], *SIDE_BY_SIDE)
             self._pytest("release-clusters", USUAL[1])
 
+    def from_source(self) -> None:
+        self._pytest("from-source", "builds")
+
     def fuzzer(self) -> None:
         """Its bounds are counts of instructions, which hold for optimised code."""
         if self._build("starling-fuzz", folder=pathlib.Path(".build/release")):
@@ -138,4 +141,5 @@ PARTS: dict[str, Callable[[Tiers], None]] = {
     "older-programs": Tiers.older_programs, "full-hosts": Tiers.full_hosts, "full-clusters": Tiers.full_clusters,
     "slow-hosts": Tiers.slow_hosts,
     **_numbered("slow-clusters", CLUSTER_PARTS, Tiers.slow_clusters), "fresh-seeds": Tiers.fresh_seeds,
-    **_numbered("mutants", MUTANT_PARTS, Tiers.mutants), "release": Tiers.release, "fuzzer": Tiers.fuzzer}
+    **_numbered("mutants", MUTANT_PARTS, Tiers.mutants), "release": Tiers.release,
+    "from-source": Tiers.from_source, "fuzzer": Tiers.fuzzer}
