@@ -208,9 +208,9 @@ public final class SliceInvariants: Observer {
     }
   }
 
-  /// 17: each gateway shows a valid certificate with the identity that the other side expects, now and after a rotation.
+  /// 17: each gateway shows a valid certificate with the identity that the other side expects, now and two lifetimes later.
   private func checkCertificates(_ members: [Int], _ simulation: Simulation) {
-    let later = 2 * UInt64(SliceRotation.defaultInterval.milliseconds)
+    let later = 2 * UInt64(SliceRotation().lifetimeMilliseconds)
     for now in [simulation.wallMilliseconds, simulation.wallMilliseconds + later] {
       let plans = members.map {
         (cluster: agents[$0].cluster, plan: agents[$0].gatewayPlan(now: now))
