@@ -67,6 +67,10 @@ import Testing
   mutating func importsEnterANewNamespaceAfterItsQuota(quota: String, addresses: Int) {
     createTheNamespaceAgain()
     world.put(
+      .resourceQuotas, "shop", "compute", ["spec": ["hard": .texts(["cpu": "2"])]], in: "a")
+    world.settle()
+    #expect(names.isEmpty, "a quota on other resources ends no wait")
+    world.put(
       .resourceQuotas, "shop", "team", ["spec": ["hard": .texts(["services": quota])]], in: "a")
     world.settle()
     #expect(names.count == addresses && world.planners["a"]?.addresses["blue"]?.count == 2)

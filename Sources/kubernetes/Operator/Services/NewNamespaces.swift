@@ -7,7 +7,7 @@ internal import Slices
 /// Helm and restores create a namespace, its quota and its Services in a row. Imports that got ahead of the quota would take
 /// the places of those Services. Meanwhile the names of the imports resolve as they did without the namespace.
 struct NewNamespaces: Sendable {
-  /// The longest wait. The time of a namespace's creation is in whole seconds.
+  /// How long after its creation a namespace waits. The time of the creation is in whole seconds.
   static let milliseconds: UInt64 = 3_000
 
   /// The wall-clock milliseconds in which each namespace waits.
@@ -28,14 +28,13 @@ struct NewNamespaces: Sendable {
     waits[namespace.name] = time
   }
 
-  /// Ends the waits that are over, and those of namespaces with a quota or a Service. Returns true if any has ended.
-  mutating func release(in objects: ClusterObjects, now: WallTime) -> Bool {
+  /// Ends the waits that are over, and those of namespaces with a Service or a quota on them. Returns true if any has ended.
+  mutating func release(in objects: ClusterObjects, _ quotas: ServiceQuotas, now: WallTime) -> Bool
+  {
     guard !waits.isEmpty else { return false }
     let count = waits.count
-    waits = waits.filter { $0.value.contains(now.milliseconds) }
-    for type in [ResourceType.resourceQuotas, .services] {
-      for key in objects[type]?.keys ?? [] { waits[key.namespace] = nil }
-    }
+    waits = waits.filter { $0.value.contains(now.milliseconds) && !quotas.isLimited($0.key) }
+    for key in objects[.services]?.keys ?? [] { waits[key.namespace] = nil }
     return waits.count < count
   }
 

@@ -234,7 +234,7 @@ public struct ServicePlanner: Sendable {
         newNamespaces.add(namespace, to: slice, now: now)
       }
     }
-    guard newNamespaces.release(in: objects, now: now) || mayDiffer else { return }
+    guard newNamespaces.release(in: objects, quotas, now: now) || mayDiffer else { return }
     let old = importing
     importing = namespaces.filter { !newNamespaces.contains($0.key) }
     invalidate(between: old, and: importing, view)

@@ -68,6 +68,9 @@ struct ServiceQuotas: Sendable {
     return stale.reduce(into: []) { $0.formUnion(recount($1, objects)) }
   }
 
+  /// Returns true if a quota limits the Services of the namespace.
+  func isLimited(_ namespace: String) -> Bool { limits[namespace] != nil }
+
   /// Returns the services that may have the places of deleted Services now.
   mutating func due(at now: WallTime) -> [ServiceName] {
     var out: [ServiceName] = []
