@@ -58,7 +58,7 @@ def test_from_the_package(package):
 
 @pytest.mark.builds
 @pytest.mark.timeout(BUILD_SECONDS + 600)
-def test_from_a_git_url(tmp_path):
+def test_from_a_git_url(tmp_path, monkeypatch):
     """The guide's commands build the last commit. What they install lands in `installed`."""
     needs.mounts()
     needs.success("find the repository", "git", "-C", str(guides.ROOT), "rev-parse", "HEAD")
@@ -69,4 +69,6 @@ mount -t overlay -o lowerdir=/usr/local/bin,upperdir=installed,workdir=work none
     guides.run(aside + guides.script("docs/guides/install.md", "The programs"),
                dict(os.environ, URL=guides.ROOT.as_uri()), BUILD_SECONDS, ["unshare", "--mount"])
     shutil.rmtree(tmp_path / "starling")
+    # This test has no other build.
+    monkeypatch.setenv("STARLING_BIN", str(tmp_path / "installed"))
     run_tour("cp -a /run/installed/. /usr/local/bin\n", "/usr/local/bin", installed=tmp_path / "installed")

@@ -15,4 +15,5 @@ runs:
         docker run --rm --init --privileged --cgroupns=host --volume /var/tmp \
           --volume "$RUNNER_TEMP/micromamba:/usr/local/bin/micromamba:ro" \
           --volume "$PWD:/starling" --workdir /starling swift:6.3-bookworm \
-          sh -c "git config --global --add safe.directory /starling && $COMMAND"
+          sh -c "git config --global --add safe.directory /starling &&
+            git config --global --add safe.directory /starling/.git && $COMMAND"
