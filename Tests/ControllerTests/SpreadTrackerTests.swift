@@ -177,6 +177,16 @@ private struct SpreadWorld {
     #expect(spread.published?.ceiling == nil && spread.published?.pods == .failing)
   }
 
+  @Test func aVersionThatFitsNowhereCostsNoSecondPodAfterTheCountGrows() throws {
+    var spread = try SpreadWorld()
+    spread.own.rollout = .init(oldPods: 1, maxUnavailable: 1)
+    (spread.own.fitting, spread.own.ready) = (1, 1)
+    spread.run(for: 40)
+    (spread.own.count, spread.own.replicas) = (3, 3)
+    #expect(spread.run(for: 1) >= 2)
+    #expect(spread.run(for: 100) == 2)
+  }
+
   @Test(arguments: [false, true])
   func roomThatWentJustBeforeARolloutIsNoFaultOfTheVersion(restarts: Bool) throws {
     var spread = try SpreadWorld()

@@ -51,8 +51,8 @@ struct RoomTracker: Sendable {
       // A published peak that Pods have passed may be that of an earlier rollout.
       let inherited = published?.peak.flatMap { $0 >= workload.ready ? $0 : nil }
       peak = previous == nil ? inherited ?? workload.replicas : max(peak, workload.ready)
-      // Where the rollout has ended Pods whose successors do not fit, the fault is the new version's.
-      if let fitting = room, fitting >= workload.replicas - rollout.maxUnavailable {
+      // Where the rollout has ended Pods whose successors do not fit, the fault is the new version's. The count may have grown since.
+      if let fitting = room, fitting >= min(peak, workload.replicas) - rollout.maxUnavailable {
         room = peak < workload.replicas ? max(peak, fitting) : nil
       }
       limit(rollout, of: workload, spread, published: published, &waits)
