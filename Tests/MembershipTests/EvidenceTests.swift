@@ -109,7 +109,7 @@ import Testing
   @Test func anAckHasOurRecordForAMemberThatLacksOrDoubtsIt() {
     var bench = Bench()
     bench.give(from: 4, [.evidence([bench.accusation(of: 0, by: 4)])])
-    // The refutation is no news afterwards, which any ack might carry.
+    // Any ack might carry the refutation while it is new.
     bench.wait(.seconds(30))
     func isInAck(afterPingWith evidence: [Membership.Evidence]) -> Bool {
       bench.clear()

@@ -45,7 +45,7 @@ public struct ReplicaReport: Hashable, Sendable {
   public var pods: Pods?
   /// While Pods fail or are blocked: the replicas that are to stay if other clusters can run the rest.
   public var working: Int?
-  /// In a rollout: the most ready Pods since just before it, while that is less than `replicas`.
+  /// The highest number of ready Pods since just before a rollout, while that is less than `replicas`.
   public var peak: Int?
 
   public init(_ state: State) { self.state = state }
