@@ -223,6 +223,19 @@ private struct SpreadWorld {
     #expect(spread.run(for: 92) == 1 && spread.published?.pods == .failing)
   }
 
+  @Test func aBlockedRolloutFreesAnotherPlaceAfterRoomHasGone() throws {
+    var spread = try SpreadWorld { $0.replicas = 12 }
+    spread.own.rollout = .init(oldPods: 4, maxUnavailable: 0, isBlocked: true)
+    #expect(spread.run(for: 120) == 4 && spread.published?.working == 3)
+    spread.own.rollout = .init(oldPods: 2, maxUnavailable: 0)
+    (spread.own.fitting, spread.own.ready) = (2, 2)
+    #expect(spread.run(for: 120) == 2)
+    spread.own.fitting = nil
+    spread.own.rollout?.isBlocked = true
+    spread.run(for: 120)
+    #expect(spread.published?.pods == .blocked && spread.published?.working == 1)
+  }
+
   @Test(arguments: [(0, 2, 2), (2, 0, 1)], [false, true])
   func aBlockedRolloutFollowsALaterMinimum(counts: (Int, Int, Int), restarts: Bool) throws {
     let (first, later, count) = counts

@@ -96,7 +96,8 @@ struct RoomTracker: Sendable {
     isSurgeFailing =
       surgeLimit != nil && rollout.hasUnreadyPods
       && waits.hasPassed(stalledAt + workload.readyDelay)
-    if surgeLimit == nil, rollout.isBlocked, isStalled {
+    // If the count has fallen below the limit, the place that it freed has gone too.
+    if workload.replicas < surgeLimit ?? .max, rollout.isBlocked, isStalled {
       let mayEmpty = rolloutLimit != nil && !workload.hasOutsideClients
       blocked = (workload.replicas, mayEmpty ? 0 : 1)
     }
