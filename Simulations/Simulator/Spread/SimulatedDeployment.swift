@@ -35,6 +35,8 @@ final class SimulatedDeployment {
   private(set) var isComplete = false
   /// True if more Pods had a place during the present rollout than there is room for now.
   private(set) var hasLostRoom = false
+  /// True if no peer was up when the present rollout began.
+  private(set) var hasBegunUnseen = false
   /// When the status last changed.
   private(set) var changedAt = Instant.zero
 
@@ -87,6 +89,7 @@ final class SimulatedDeployment {
 
   func roll(to version: Int, flaw: Flaw? = nil) {
     (rollout.version, flaws[version], isComplete) = (version, flaw, false)
+    hasBegunUnseen = !site.peers.contains { site.simulation.machines[$0].isUp }
     revision += 1
     server.patch(
       Self.id, ["metadata": ["annotations": .texts([K8s.Deployment.revision: "\(revision)"])]])

@@ -92,8 +92,11 @@ final class SpreadInvariants {
   }
 
   /// Watches a version that runs nowhere. It may cost the Pods that its strategy gives up, and one more Pod may try it.
-  func checkBadVersion() {
-    let before = deployments.map { (replicas: $0.replicas, ready: $0.ready) }
+  func checkBadVersion(_ flaw: SimulatedDeployment.Flaw) {
+    var before = deployments.map { (replicas: $0.replicas, ready: $0.ready) }
+    // A write that is on its way was decided for the version before.
+    rehearsal.simulation.run(for: Self.writeTime)
+    before = zip(before, deployments).map { (max($0.replicas, $1.count), $0.ready) }
     for _ in 0..<60 where violations.isEmpty {
       rehearsal.simulation.run(for: .seconds(1))
       for (index, (replicas, ready)) in before.enumerated() {
@@ -101,7 +104,12 @@ final class SpreadInvariants {
         if deployment.replicas > replicas + 1 {
           violate("27: \(name) grows from \(replicas) to \(deployment.replicas) for a bad version")
         }
-        if deployment.ready < ready - deployment.wanted.strategy.unavailable(of: replicas) {
+        // Such a version looks like a good one without room, for which 26 demands a place.
+        let mayFreeOne =
+          flaw == .unschedulable
+          && deployments.map(\.ready).reduce(0, +) >= rehearsal.entry.replicas
+        let cost = max(deployment.wanted.strategy.unavailable(of: replicas), mayFreeOne ? 1 : 0)
+        if deployment.ready < ready - cost {
           violate("27: a bad version leaves \(name) \(deployment.ready) of \(ready) ready Pods")
         }
       }
@@ -114,7 +122,7 @@ final class SpreadInvariants {
     else { return false }
     // A small loss of room stops a rollout as it does without a spread ("Limits" in docs/reference/spread.md).
     let (missing, strategy) = (deployment.replicas - deployment.room, deployment.wanted.strategy)
-    if deployment.hasLostRoom,
+    if deployment.hasLostRoom || deployment.hasBegunUnseen,
       (1...strategy.unavailable(of: deployment.replicas) + 1).contains(missing)
     {
       return false

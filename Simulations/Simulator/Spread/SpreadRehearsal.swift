@@ -175,7 +175,7 @@ public final class SpreadRehearsal {
     guard !deployments.contains(where: \.hasOldPods) else { return }
     note("a bad version in all clusters: \(flaw)")
     for one in deployments { one.roll(to: one.rollout.version + 1, flaw: flaw) }
-    invariants.checkBadVersion()
+    invariants.checkBadVersion(flaw)
     note("undo")
     for one in deployments { one.roll(to: one.rollout.version - 1) }
     recoveredAt = max(recoveredAt, simulation.now)
