@@ -58,7 +58,9 @@ class Relay:
         await asyncio.wrap_future(self._closed)
         listener.close()
         for writer in self._open:
-            writer.transport.abort()
+            # A TLS transport that was closed twice raises here (Python 3.11, asyncio/sslproto.py).
+            if not writer.is_closing():
+                writer.transport.abort()
 
     async def _connect(self, requests: asyncio.StreamReader, client: asyncio.StreamWriter) -> None:
         with contextlib.suppress(OSError, asyncio.CancelledError), contextlib.closing(client):
