@@ -199,6 +199,15 @@ private struct SpreadWorld {
     #expect(spread.published?.ceiling == 1 && spread.published?.pods != .failing)
   }
 
+  @Test func aDeploymentThatNeverFittedHasACeiling() throws {
+    var spread = try SpreadWorld()
+    spread.world.restart()
+    spread.own.rollout = .init(oldPods: 0, maxUnavailable: 1)
+    (spread.own.fitting, spread.own.ready) = (1, 1)
+    #expect(spread.run(for: 100) == 1)
+    #expect(spread.published?.ceiling == 1 && spread.published?.pods != .failing)
+  }
+
   @Test func thePeakOfAnEarlierRolloutLowersNoCount() throws {
     var spread = try SpreadWorld()
     spread.own.ready = 0

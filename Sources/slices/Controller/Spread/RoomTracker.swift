@@ -17,7 +17,7 @@ struct RoomTracker: Sendable {
   private(set) var ceiling: Int?
   /// The highest count until the rollout is over.
   private(set) var rolloutLimit: Int?
-  /// The count that leaves room for a new Pod, if the rollout may end no old one first. It frees one place for each rollout, so
+  /// The count that leaves room for a new Pod, if the rollout may end no old one first. It frees one place at a time, so
   /// a version that fits nowhere does not empty the cluster.
   private(set) var surgeLimit: Int?
   /// True if the Pod for which `surgeLimit` made room does not get ready.
@@ -51,6 +51,8 @@ struct RoomTracker: Sendable {
       // A published peak that Pods have passed may be that of an earlier rollout.
       let inherited = published?.peak.flatMap { $0 >= workload.ready ? $0 : nil }
       peak = previous == nil ? inherited ?? workload.replicas : max(peak, workload.ready)
+      // Pods of the newest template run and no others are left, so the rest lack room, whatever ran before.
+      if rollout.oldPods == 0, workload.ready > 0, room == workload.ready { peak = workload.ready }
       // Where the rollout has ended Pods whose successors do not fit, the fault is the new version's. The count may have grown since.
       if let fitting = room, fitting >= min(peak, workload.replicas) - rollout.maxUnavailable {
         room = peak < workload.replicas ? max(peak, fitting) : nil
