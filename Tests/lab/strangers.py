@@ -58,7 +58,8 @@ class Stranger:
                 stream.sendall(struct.pack(">IB", len(frame), 0) + frame)
             # Until the peer answers or closes, or for a moment.
             stream.settimeout(0.2)
-            stream.recv(1 << 16)
+            with contextlib.suppress(TimeoutError):
+                stream.recv(1 << 16)
 
 
 @contextlib.contextmanager
