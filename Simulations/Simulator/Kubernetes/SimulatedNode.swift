@@ -138,6 +138,8 @@ final class SimulatedNode {
         "\(network.key) applies generation \(document.generation ?? 0): \(rules?.description ?? "no slice")"
       )
       feed.request()
+      // Meanwhile the feed may have gone back to the document before.
+      if !isCurrent { agent.request() }
       done()
     }
   }
