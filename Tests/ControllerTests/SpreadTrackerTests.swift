@@ -131,6 +131,32 @@ private struct SpreadWorld {
     #expect(spread.run(for: 1) == 2 && spread.published?.ceiling == 1)
   }
 
+  @Test func aCeilingRisesOnceTheRoomHasLastedOrThePodIsReady() throws {
+    var spread = try SpreadWorld { $0.replicas = 12 }
+    spread.run(for: 2)
+    (spread.own.fitting, spread.own.ready) = (1, 1)
+    #expect(spread.run(for: 95) == 4 && spread.published?.ceiling == 1)
+    spread.own.fitting = 2
+    spread.run(for: 2)
+    #expect(spread.published?.ceiling == 1)
+    spread.run(for: 1)
+    #expect(spread.published?.ceiling == 2)
+    (spread.own.fitting, spread.own.ready) = (3, 3)
+    spread.run(for: 1)
+    #expect(spread.published?.ceiling == 3)
+  }
+
+  @Test func aPendingPodThatARolloutEndsIsNoRoom() throws {
+    var spread = try SpreadWorld { $0.replicas = 12 }
+    spread.run(for: 2)
+    (spread.own.fitting, spread.own.ready) = (2, 2)
+    #expect(spread.run(for: 95) == 4)
+    spread.own.fitting = 3
+    spread.run(for: 1)
+    (spread.own.fitting, spread.own.rollout) = (2, .init(oldPods: 3, maxUnavailable: 1))
+    #expect(spread.run(for: 1) == 2)
+  }
+
   @Test func aFailedRolloutAsksForTheWholeShareUntilItIsUndone() throws {
     var spread = try SpreadWorld()
     (spread.own.fitting, spread.own.ready) = (1, 1)

@@ -10,6 +10,9 @@ struct RoomTracker: Sendable {
   static let completionTime: Duration = .seconds(10)
   /// The ceiling then stays this long, until the Pods that are asked for again have found room or none.
   static let retryTime: Duration = .seconds(5)
+  /// A Deployment's status and its Pending Pods arrive separately. So there seems to be more room for a moment whenever
+  /// such a Pod is created or deleted, as at the start of a rollout.
+  static let skewTime: Duration = .seconds(2)
 
   /// The Pods that fit now; `nil` if all do.
   private(set) var room: Int?
@@ -66,8 +69,12 @@ struct RoomTracker: Sendable {
     rolloutLimit = rolloutLimit.map { max($0, workload.ready) }
     room = rolloutLimit ?? room ?? retry?.room ?? (isRefused ? workload.replicas : nil)
     shortSince = room == nil ? nil : shortSince ?? waits.now
+    let proven = (ceiling ?? published?.ceiling).map { max($0, workload.ready) }
     ceiling = shortSince.flatMap {
       published?.ceiling != nil || waits.hasPassed($0 + spread.pendingAfter.duration) ? room : nil
+    }
+    if let proven, ceiling ?? 0 > proven, !waits.hasPassed(movedAt + Self.skewTime) {
+      ceiling = proven
     }
   }
 
