@@ -37,6 +37,8 @@ final class SimulatedDeployment {
   private(set) var hasLostRoom = false
   /// True if no peer was up when the present rollout began.
   private(set) var hasBegunUnseen = false
+  /// True if the last ready Pod that the present rollout ended was the only one that had lost its room.
+  private(set) var hasFreedLostPlace = false
   /// When the status last changed.
   private(set) var changedAt = Instant.zero
 
@@ -90,6 +92,7 @@ final class SimulatedDeployment {
   func roll(to version: Int, flaw: Flaw? = nil) {
     (rollout.version, flaws[version], isComplete) = (version, flaw, false)
     hasBegunUnseen = !site.peers.contains { site.simulation.machines[$0].isUp }
+    hasFreedLostPlace = false
     revision += 1
     server.patch(
       Self.id, ["metadata": ["annotations": .texts([K8s.Deployment.revision: "\(revision)"])]])
@@ -163,7 +166,10 @@ final class SimulatedDeployment {
     if rollout.sizes != sizes { controller.request() }
     hasLostRoom = !isComplete && (hasLostRoom || pods.count { $0.readyAt != nil } > room)
     let refusal = resize()
-    if isReplacing, ready < readyBefore { onReplace() }
+    if isReplacing, ready < readyBefore {
+      hasFreedLostPlace = readyBefore == room + 1 && ready == room
+      onReplace()
+    }
     startPods()
     writePendingPods()
     writeStatus(refusal: refusal)

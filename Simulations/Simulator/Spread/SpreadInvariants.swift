@@ -129,7 +129,8 @@ final class SpreadInvariants {
     }
     return deployment.room > deployment.ready
       || deployment.wanted.strategy.unavailable(of: deployment.room) > 0
-      || (hasSpare && deployment.room > max(1, rehearsal.entry.perCluster.lowerBound))
+      || (hasSpare && !deployment.hasFreedLostPlace
+        && deployment.room > max(1, rehearsal.entry.perCluster.lowerBound))
   }
 
   /// Returns the violation that the present counts are if they stay.
