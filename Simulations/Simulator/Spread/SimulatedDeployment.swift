@@ -35,10 +35,12 @@ final class SimulatedDeployment {
   private(set) var isComplete = false
   /// True if more Pods had a place during the present rollout than there is room for now.
   private(set) var hasLostRoom = false
-  /// True if no peer was up when the present rollout began.
+  /// True if no peer was up when the present rollout began, or one that it interrupted.
   private(set) var hasBegunUnseen = false
   /// True if the last ready Pod that the present rollout ended was the only one that had lost its room.
   private(set) var hasFreedLostPlace = false
+  /// When an HPA last took the consent away.
+  private(set) var ownedAt: Instant?
   /// When the status last changed.
   private(set) var changedAt = Instant.zero
 
@@ -90,8 +92,9 @@ final class SimulatedDeployment {
   }
 
   func roll(to version: Int, flaw: Flaw? = nil) {
+    hasBegunUnseen =
+      (hasBegunUnseen && !isComplete) || !site.peers.contains { site.simulation.machines[$0].isUp }
     (rollout.version, flaws[version], isComplete) = (version, flaw, false)
-    hasBegunUnseen = !site.peers.contains { site.simulation.machines[$0].isUp }
     hasFreedLostPlace = false
     revision += 1
     server.patch(
@@ -104,6 +107,7 @@ final class SimulatedDeployment {
   }
 
   func replaceAutoscaler(by kind: Autoscaler) {
+    if kind == .owned, cap != nil { ownedAt = site.now }
     (autoscaler, numbers[Self.autoscaler]) = (kind, nil)
     server.delete(Self.autoscaler)
     guard kind != .absent else { return }

@@ -46,7 +46,10 @@ final class SpreadInvariants {
     let (deployment, name) = (deployments[index], SpreadPlan.name(index))
     rehearsal.note("\(name): \(old) to \(count); ready \(deployments.map(\.ready))")
     lastScale = now
-    guard let cap = deployment.cap, let (spread, drained) = view(of: index) else {
+    let hadConsent = deployment.ownedAt.map { now - $0 <= Self.writeTime } ?? false
+    guard let cap = hadConsent ? deployment.wanted.cap : deployment.cap,
+      let (spread, drained) = view(of: index)
+    else {
       return violate("24: \(name) scales without consent or entry")
     }
     guard count < old else {
@@ -59,7 +62,8 @@ final class SpreadInvariants {
     // A write that was on its way during an edit follows the entry before it.
     let replaced = zip(rehearsal.edits, rehearsal.edits.dropFirst())
       .filter { now - $1.at <= Self.writeTime }.map(\.0.spread)
-    let isBelow = ([spread] + replaced).allSatisfy {
+    let entries = [spread] + replaced
+    let isBelow = entries.allSatisfy {
       isUsed(index, $0, drained: drained) && count < min(cap, $0.perCluster.lowerBound)
     }
     if isBelow { violate("24: \(name) shrinks to \(count), below its minimum") }
@@ -67,7 +71,9 @@ final class SpreadInvariants {
       violate("25: \(name) shrinks \(now - time) after it grew")
     }
     let total = deployments.reduce(0) { $0 + min($1.ready, $1.count) }
-    if count < deployment.ready, total < spread.replicas, now >= rehearsal.untruthfulUntil {
+    if count < deployment.ready, entries.allSatisfy({ total < $0.replicas }),
+      now >= rehearsal.untruthfulUntil
+    {
       violate("23: \(name) takes the ready total to \(total) of \(spread.replicas)")
     }
   }
