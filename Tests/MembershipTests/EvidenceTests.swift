@@ -145,6 +145,28 @@ import Testing
     #expect(bench.state(5) == .alive)
   }
 
+  @Test func aSuspicionIsShownToAMemberThatHasAnswered() {
+    var bench = Bench(members: 100, aware: false)
+    let reached = bench.network.id(7)
+    bench.give(.heard(reached))
+    guard case .ping(let ping)? = bench.sent.last?.messages.last else {
+      Issue.record("no ping")
+      return
+    }
+    bench.give(from: 7, [.ack(.init(sequence: ping.sequence, view: 0, coordinate: .origin))])
+    for i in 1..<100 { bench.give(from: i, [.evidence([.record(bench.network.nodes[i].record)])]) }
+    bench.wait(.seconds(30))
+    bench.give(from: 3, [.evidence([bench.accusation(of: 5, by: 3)])])
+    // Gossip has passed the accusation on by then.
+    bench.wait(.seconds(5))
+    bench.clear()
+    bench.wait(.seconds(4))
+    let asked = bench.sent.filter {
+      if case .evidence? = $0.messages.last { true } else { false }
+    }
+    #expect(asked.count == 3 && asked.contains { $0.to == reached })
+  }
+
   @Test func oneOrTwoAccusersEvictNobodyBeforeTheMaximum() {
     var bench = Bench()
     for _ in 0..<20 {

@@ -154,7 +154,14 @@ extension Membership {
     let evidence = cases[index].accusations.prefix(1).map { Evidence.accusation($0) }
     let slot = cases[index].slot
     let anchors = anchors.compactMap { table.slot(of: $0) }
-    for other in anchors + table.sample(configuration.gossipFanout, except: slot, using: &rng) {
+    var others = table.sample(configuration.gossipFanout, except: slot, using: &rng)
+    // Behind address translation random members may all be out of reach, and so may the first anchors.
+    if !others.isEmpty, (anchors + others).allSatisfy({ table[$0].smoothed == 0 }),
+      let reached = measured.slots.last(where: { $0 != slot && table[$0].state.isPresent })
+    {
+      others[0] = reached
+    }
+    for other in anchors + others {
       effects.append(.send(to: table.id(other), [.evidence(evidence)]))
     }
   }
