@@ -106,6 +106,28 @@ import Testing
     #expect(bench.sent.count == 1)
   }
 
+  @Test func anAckHasOurRecordForAMemberThatLacksOrDoubtsIt() {
+    var bench = Bench()
+    bench.give(from: 4, [.evidence([bench.accusation(of: 0, by: 4)])])
+    // The refutation is no news afterwards, which any ack might carry.
+    bench.wait(.seconds(30))
+    func isInAck(afterPingWith evidence: [Membership.Evidence]) -> Bool {
+      bench.clear()
+      bench.give(from: 3, [.evidence(evidence), .ping(.init(sequence: 8, view: 0))])
+      let answer = bench.sent.first { if case .ack? = $0.messages.last { true } else { false } }
+      guard case .evidence(let all)? = answer?.messages.first else { return false }
+      return all.contains {
+        if case .record(let one) = $0 { one === bench.core.record } else { false }
+      }
+    }
+    #expect(!isInAck(afterPingWith: []))
+    #expect(!isInAck(afterPingWith: [bench.record(of: 5, 1, 0)]))
+    #expect(isInAck(afterPingWith: [bench.record(of: 3, 1, 0)]))
+    #expect(isInAck(afterPingWith: [bench.record(of: 3, 2, 0)]), "it has restarted")
+    #expect(
+      isInAck(afterPingWith: [bench.accusation(of: 0, by: 4)]), "it has missed the refutation")
+  }
+
   /// A frame could bring thousands of forgeries: one signature is checked, and none of them for a second.
   @Test func whoSendsAForgeryIsIgnoredForAWhile() {
     var bench = Bench()

@@ -11,18 +11,20 @@ extension Membership {
       return
     }
     table[slot].heard = now
-    for message in messages { receive(message, from: sender, slot, now: now, &effects) }
+    for message in messages {
+      receive(message, among: messages, from: sender, slot, now: now, &effects)
+    }
     // Few members reach this peer directly, so each one may be a relay.
     if detours.areUsual, needsRelay(slot) { startProbe(of: slot, .contact, now, &effects) }
   }
 
   private mutating func receive(
-    _ message: Message, from sender: NodeID, _ slot: Int32, now: Instant,
+    _ message: Message, among messages: [Message], from sender: NodeID, _ slot: Int32, now: Instant,
     _ effects: inout [Effect]
   ) {
     switch message {
     case .ping(let ping):
-      answer(ping, from: sender, slot, &effects)
+      answer(ping, from: sender, slot, withRecord: needsRecord(sender, sending: messages), &effects)
       compare(view: ping.view, with: slot, now: now, &effects)
       deliver(ping.attachment, from: sender, &effects)
     case .ack(let ack):
@@ -47,14 +49,28 @@ extension Membership {
     }
   }
 
+  /// A member adds its own record to a ping if it lacks ours, and an accusation if it doubts us. With our record in the ack,
+  /// no loss can leave a member absent that answers.
+  private func needsRecord(_ sender: NodeID, sending messages: [Message]) -> Bool {
+    for case .evidence(let evidence) in messages {
+      for item in evidence {
+        switch item {
+        case .record(let record): if record.subject == sender { return true }
+        case .accusation(let accusation): if accusation.subject == id { return true }
+        }
+      }
+    }
+    return false
+  }
+
   private mutating func answer(
-    _ ping: Ping, from sender: NodeID, _ slot: Int32, _ effects: inout [Effect]
+    _ ping: Ping, from sender: NodeID, _ slot: Int32, withRecord: Bool, _ effects: inout [Effect]
   ) {
     guard !isLeaving else { return }
     var messages: [Message] = []
     var evidence: [Evidence] = []
     // It may not know us, or hold us dead: then it needs our word.
-    if table[slot].record == nil || table[slot].state == .dead {
+    if withRecord || table[slot].record == nil || table[slot].state == .dead {
       evidence.append(.record(record))
     }
     // A suspect behind address translation may get nothing but answers.
