@@ -322,7 +322,7 @@ import Testing
     #expect(try cluster.rollbackPlan().problems.isEmpty)
   }
 
-  @Test(arguments: [("100m", "20m"), ("200m", "200m")])
+  @Test(arguments: [("100m", "40m"), ("200m", "200m")])
   func theRequestOfAnEarlierReleaseIsNoEdit(before: String, after: String) throws {
     var cluster = try Self.installed()
     let path = "spec.template.spec.containers.[name=agent].resources.requests.cpu"

@@ -47,8 +47,9 @@ spec:
             # Mounts its network namespace where the plugin finds it, which only privileged containers may.
             privileged: true
           resources:
-            # On a busy node the request decides the agent's share of the CPU, and new endpoints wait for the agent.
-            requests: {cpu: 20m, memory: 32Mi}
+            # On a busy node the Pod gets no more CPU than it requests. That has to cover a remote Pod's change, up to
+            # 130 ms with the feed (docs/reference/performance.md), in the 3 s that an import waits for access filters.
+            requests: {cpu: 40m, memory: 32Mi}
             limits: {memory: 128Mi}
           volumeMounts:
             - {name: state, mountPath: /var/lib/starling}
@@ -69,7 +70,7 @@ spec:
             # With SELinux, other types may not write to a folder of the node.
             seLinuxOptions: {type: spc_t}
           resources:
-            requests: {cpu: 10m, memory: 32Mi}
+            requests: {cpu: 20m, memory: 32Mi}
             limits: {memory: 256Mi}
           volumeMounts:
             - {name: state, mountPath: /var/lib/starling}
