@@ -113,7 +113,7 @@ private struct SpreadWorld {
     spread.world.restart()
     #expect(spread.run(for: 2) == 2 && spread.published?.ceiling == 1)
     spread.own.fitting = nil
-    spread.run(for: 1)
+    spread.run(for: 3)
     #expect(spread.published?.ceiling == nil)
   }
 
@@ -146,15 +146,16 @@ private struct SpreadWorld {
     #expect(spread.published?.ceiling == 3)
   }
 
-  @Test func aPendingPodThatARolloutEndsIsNoRoom() throws {
+  @Test(arguments: [(2, 3), (3, nil)] as [(Int, Int?)])
+  func aPendingPodThatARolloutEndsIsNoRoom(room: Int, seeming: Int?) throws {
     var spread = try SpreadWorld { $0.replicas = 12 }
     spread.run(for: 2)
-    (spread.own.fitting, spread.own.ready) = (2, 2)
+    (spread.own.fitting, spread.own.ready) = (room, room)
     #expect(spread.run(for: 95) == 4)
-    spread.own.fitting = 3
+    spread.own.fitting = seeming
     spread.run(for: 1)
-    (spread.own.fitting, spread.own.rollout) = (2, .init(oldPods: 3, maxUnavailable: 1))
-    #expect(spread.run(for: 1) == 2)
+    (spread.own.fitting, spread.own.rollout) = (room, .init(oldPods: 3, maxUnavailable: 1))
+    #expect(spread.run(for: 1) == room)
   }
 
   @Test func aFailedRolloutAsksForTheWholeShareUntilItIsUndone() throws {

@@ -73,7 +73,8 @@ struct RoomTracker: Sendable {
     ceiling = shortSince.flatMap {
       published?.ceiling != nil || waits.hasPassed($0 + spread.pendingAfter.duration) ? room : nil
     }
-    if let proven, ceiling ?? 0 > proven, !waits.hasPassed(movedAt + Self.skewTime) {
+    if let proven, proven < ceiling ?? workload.replicas, !waits.hasPassed(movedAt + Self.skewTime)
+    {
       ceiling = proven
     }
   }
