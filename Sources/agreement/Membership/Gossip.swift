@@ -50,7 +50,7 @@ extension Membership {
   }
 
   /// A member adds its own record to a ping if it lacks ours, and an accusation if it doubts us. With our record in the ack,
-  /// no loss can leave a member absent that answers.
+  /// one round trip settles both, however much else is lost.
   private func needsRecord(_ sender: NodeID, sending messages: [Message]) -> Bool {
     for case .evidence(let evidence) in messages {
       for item in evidence {

@@ -156,8 +156,11 @@ extension Membership {
     let anchors = anchors.compactMap { table.slot(of: $0) }
     var others = table.sample(configuration.gossipFanout, except: slot, using: &rng)
     // Behind address translation random members may all be out of reach, and so may the first anchors.
-    if !others.isEmpty, (anchors + others).allSatisfy({ table[$0].smoothed == 0 }),
-      let reached = measured.slots.last(where: { $0 != slot && table[$0].state.isPresent })
+    func isInReach(_ other: Int32) -> Bool {
+      table[other].smoothed > 0 && table[other].state.isPresent && table[other].state != .suspect
+    }
+    if !others.isEmpty, !(anchors + others).contains(where: isInReach),
+      let reached = measured.slots.last(where: isInReach)
     {
       others[0] = reached
     }
