@@ -37,7 +37,7 @@ final class SimulatedDeployment {
   private(set) var hasLostRoom = false
   /// True if no peer was up when the present rollout began, or one that it interrupted.
   private(set) var hasBegunUnseen = false
-  /// True if the last ready Pod that the present rollout ended was the only one that had lost its room.
+  /// True if the last ready Pod that ended in this rollout did so for a count lower by one, and its room had gone.
   private(set) var hasFreedLostPlace = false
   /// When an HPA last took the consent away.
   private(set) var ownedAt: Instant?
@@ -52,6 +52,7 @@ final class SimulatedDeployment {
   private let site: Site
   private var pods: [Pod] = []
   private var created = 0
+  private var reconciledReplicas = 0
   private var revision = 1
   private var pending: Set<ObjectID> = []
   private lazy var controller = Worker(site) { [unowned self] done in
@@ -164,6 +165,7 @@ final class SimulatedDeployment {
 
   private func reconcile() {
     let (sizes, readyBefore, isReplacing) = (rollout.sizes, ready, hasOldPods)
+    let hasShrunk = exchange(&reconciledReplicas, with: replicas) == replicas + 1
     rollout.step(
       replicas: replicas,
       ready: pods.filter(isReady).reduce(into: [:]) { $0[$1.version, default: 0] += 1 })
@@ -171,7 +173,7 @@ final class SimulatedDeployment {
     hasLostRoom = !isComplete && (hasLostRoom || pods.count { $0.readyAt != nil } > room)
     let refusal = resize()
     if isReplacing, ready < readyBefore {
-      hasFreedLostPlace = readyBefore == room + 1 && ready == room
+      hasFreedLostPlace = hasShrunk && readyBefore == room + 1 && ready == room
       onReplace()
     }
     startPods()
