@@ -109,7 +109,7 @@ import Testing
   @Test func anAckHasOurRecordForAMemberThatLacksOrDoubtsIt() {
     var bench = Bench()
     bench.give(from: 4, [.evidence([bench.accusation(of: 0, by: 4)])])
-    // The refutation is no news afterwards, which any ack might carry.
+    // Any ack might carry the refutation while it is new.
     bench.wait(.seconds(30))
     func isInAck(afterPingWith evidence: [Membership.Evidence]) -> Bool {
       bench.clear()
@@ -179,7 +179,7 @@ import Testing
     for i in 1..<100 { bench.give(from: i, [.evidence([.record(bench.network.nodes[i].record)])]) }
     bench.wait(.seconds(30))
     bench.give(from: 3, [.evidence([bench.accusation(of: 5, by: 3)])])
-    // Gossip has passed the accusation on by then.
+    // The gossip of the accusation ends before the second inquiry.
     bench.wait(.seconds(5))
     bench.clear()
     bench.wait(.seconds(4))
