@@ -47,7 +47,7 @@ spec:
             # Mounts its network namespace where the plugin finds it, which only privileged containers may.
             privileged: true
           resources:
-            # On a busy node the Pod gets no more CPU than it requests. That has to cover a remote Pod's change, up to
+            # On a busy node the Pod can count only on the CPU it requests. That has to cover a remote Pod's change, up to
             # 130 ms with the feed (docs/reference/performance.md), in the 3 s that an import waits for access filters.
             requests: {cpu: 40m, memory: 32Mi}
             limits: {memory: 128Mi}
