@@ -188,7 +188,8 @@ class Lifetime(Case):
         for addresses, is_allowed in (([], False), ([remote], True), ([self.family.at("b", 78)], False)):
             permitted = {"addresses": [self.family.at("b", 99), *addresses], "permits": [{"rule": "all"}]}
             self.node.settings["access"] = {
-                "enforced": True, "groups": {"_all": self.node.sources[self.family]}, "outbound": [permitted]}
+                "enforced": True, "groups": {"_all": self.node.sources[self.family]}, "outbound": [permitted],
+                "waiting": ["_all"]}
             self.a.write()
             clusters.eventually(lambda is_allowed=is_allowed: self.fails(self.client, remote) != is_allowed, 30,
                                 "the filter has the new address", 0.1)

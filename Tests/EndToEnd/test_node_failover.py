@@ -107,6 +107,43 @@ class Failover(Case):
         b.nodes[0].host.ip("link set eth0 up")
         clusters.eventually(lambda: "lostNodes" not in self.status("b-gw0"), 30, "the node is back", 0.1)
 
+    def test_a_call_to_a_service_waits_for_a_filter_that_lacks_its_endpoint(self):
+        family = self.family
+        a, b, both = self.sides("service")
+        node = a.nodes[0]
+        client, stranger = node.pod("client", "shop"), node.pod("stranger", "shop")
+        old, new, closed, other_port = (family.at("b", last) for last in range(77, 81))
+        for last in range(77, 81):
+            self.serve(b.nodes[0].pod(f"web{last}", "shop", export=last), str(last))
+        permit = {"rule": "web", "group": "shop/client"}
+        permitted = [old]
+        node.settings = {"access": {
+            "groups": {"_all": node.sources[family], "shop/client": [family.pod(0, 2)]}, "waiting": ["shop/client"],
+            "outbound": [{"addresses": [closed, old], "permits": []}, {"addresses": permitted, "permits": [permit]},
+                         {"addresses": [other_port], "permits": [permit | {"port": 81, "protocol": "TCP"}]}]}}
+        self.proxy(node, old)
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        self.reaches(client, self.cluster_ip, "77")
+        for caller, endpoint in ((client, closed), (client, other_port), (stranger, old), (stranger, new)):
+            self.proxy(node, endpoint)
+            self.assertRaises(ConnectionRefusedError, self.get, caller, self.cluster_ip, timeout=10)
+        # An address that the client has chosen itself may have gone for good.
+        self.assertRaises(ConnectionRefusedError, self.get, client, new, timeout=10)
+
+        with wire.open_socket(client, self.cluster_ip, socket.SOCK_STREAM) as link:
+            link.setblocking(False)
+            link.connect_ex((self.cluster_ip, 80))
+            self.assertEqual(select.select([], [link], [], 1.5)[1], [], "neither answered nor refused")
+            permitted.append(new)
+            a.write()
+            link.settimeout(60)
+            link.sendall(b"GET / HTTP/1.0\r\n\r\n")
+            with link.makefile() as answer:
+                self.assertEqual(answer.read().split()[-1], "78")
+        self.assertEqual(self.status("a-node0")["problem"], "")
+
     def test_probes_meet_the_nodes_filters_and_not_the_application(self):
         a, _, _ = self.sides("service")
         node = a.nodes[0]

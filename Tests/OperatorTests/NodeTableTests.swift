@@ -17,12 +17,23 @@ import Testing
     var nodes: Set<Neighbour>
     var diversions: Set<NodeDiversion>
     var filter: String
+    /// The filter if no caller waited.
+    private var permits: String
+
+    /// Such a node cannot tell a new endpoint from a forbidden one.
+    var withoutTables: Effect {
+      var out = self
+      out.filter = permits
+      return out
+    }
 
     init(_ large: LargeWorld, on node: String = "node1") throws {
-      let document = try #require(try large.world.document(of: .node(node)))
+      var document = try #require(try large.world.document(of: .node(node)))
       nodes = Set(document.slices.flatMap(\.nodes))
       diversions = Set(document.slices.flatMap(\.diversions))
       filter = NodePlan(document, nodeMTU: 1_500, dead: [:], attachments: []).accessRules.text
+      for index in document.slices.indices { document.slices[index].access?.waiting = [] }
+      permits = NodePlan(document, nodeMTU: 1_500, dead: [:], attachments: []).accessRules.text
     }
   }
 
@@ -63,7 +74,30 @@ import Testing
     copied.world.objects[.nodeTables] = nil
     copied.world.restart()
     try copied.settle()
-    #expect(try Set(uses(copied)) == ["none"] && Effect(copied) == own)
+    #expect(try Set(uses(copied)) == ["none"] && Effect(copied) == own.withoutTables)
+  }
+
+  @Test(arguments: [false, true])
+  func aNodeWhoseCallersWaitKnowsTheForbiddenEndpoints(fillsNodeCopies: Bool) throws {
+    var large = try small(fillsNodeCopies: fillsNodeCopies)
+    for (namespace, service, waiting, open, closed) in [
+      ("shop", "shop/service-3", ["shop"], 5, 55), ("shop", "shop/absent", ["shop"], 0, 60),
+      ("other", "shop/*", [], 0, 0), ("shop", "*", [], 0, 0),
+    ] as [(String, String, [String], Int, Int)] {
+      let rule: Value = [
+        "name": "shop", "from": ["cluster": "a", "namespace": .string(namespace)],
+        "to": ["service": .string(service)],
+      ]
+      large.world.apply([RegisterWrite(path: "slice/bench/access/shop", value: rule)])
+      try large.settle()
+      let access = try #require(try large.world.document(of: .node("node1"))?.slices.first?.access)
+      func count(isClosed: Bool) -> Int {
+        access.outbound.filter { $0.isClosed == isClosed }
+          .flatMap { $0.json["addresses"]?.array ?? [] }.count
+      }
+      #expect(access.waiting == waiting)
+      #expect(count(isClosed: false) == open && count(isClosed: true) == closed)
+    }
   }
 
   @Test func aFeedThatFollowsEveryWriteAlwaysHasAWholeTable() throws {
@@ -198,7 +232,7 @@ import Testing
     for table in large.world.objects.all(.nodeTables) {
       large.world.remove(.nodeTables, "", table.name)
     }
-    #expect(try Set(uses(large)) == ["none"] && Effect(large) == before)
+    #expect(try Set(uses(large)) == ["none"] && Effect(large) == before.withoutTables)
   }
 
   @Test func aNodeWithoutAnAgentsPodKeepsTheCopiesThatItHas() throws {

@@ -17,7 +17,7 @@ final class Clients {
   private var lag = (start: Instant.zero, end: Instant.zero)
 
   /// A new address waits for access filters for `AgentPath.filterDelay`, 3 s, of which the peer's writes
-  /// take a part. After this much lag, a refusal by the client's own node is the documented result.
+  /// take a part. After this much lag, a call may meet a filter that lacks the address.
   private static let filterPatience: Duration = .milliseconds(2_500)
 
   init(of cluster: any TrafficCluster) { self.cluster = cluster }
@@ -110,8 +110,9 @@ final class Clients {
       return Self.failure(at: own.target, service, in: cluster)
     }
     let isOverdue = lag.end == site.now && lag.end - lag.start >= Self.filterPatience
-    guard isOverdue || rules.filter?.letsOut(client, to: address) != false else {
-      return "the node's access filter refuses it"
+    if let filter = rules.filter, !filter.letsOut(client, to: address) {
+      guard filter.delays(client, to: address) else { return "the node's access filter refuses it" }
+      guard isOverdue else { return "the node's access filter does not know it yet" }
     }
     let tunnel = site.tunnels.answering(from: site.name).first {
       $0.remoteBlocks.contains { $0.contains(address) }

@@ -20,6 +20,9 @@ struct LoadedRules: CustomStringConvertible {
     var isEnforced: Bool
     var outbound: [Permit]
     var inbound: [Permit]
+    /// The callers whose calls to a Service wait for an endpoint that is not `listed`.
+    var waiting: [IPAddress]
+    var listed: [IPAddress]
 
     init(_ json: JSON) {
       func permits(_ direction: String) -> [Permit] {
@@ -34,6 +37,14 @@ struct LoadedRules: CustomStringConvertible {
       }
       isEnforced = json["enforced"] != false
       (outbound, inbound) = (permits("outbound"), permits("inbound"))
+      waiting = (json["waiting"]?.array ?? []).flatMap {
+        json.at("groups", $0.string ?? "")?.addresses ?? []
+      }
+      listed = (json["outbound"]?.array ?? []).flatMap { $0["addresses"]?.addresses ?? [] }
+    }
+
+    func delays(_ client: IPAddress, to address: IPAddress) -> Bool {
+      waiting.contains(client) && !listed.contains(address)
     }
 
     func letsOut(_ client: IPAddress, to address: IPAddress) -> Bool {

@@ -19,8 +19,8 @@ public enum RetryRules {
 
   private static let translated: [NFTerm] = [.to(NodePacketRules.hostLink), .isTranslated]
 
-  /// The highest hop limit, which no forwarded packet has, tells `NodeFailover` that the client has called a Service and not
-  /// this endpoint. Marks do not cross the link (`skb_scrub_packet`).
+  /// The highest hop limit, which no forwarded packet has, tells `NodeFailover` and `AccessScript` that the client has called a
+  /// Service and not this endpoint. Marks do not cross the link (`skb_scrub_packet`).
   private static func table(_ timeouts: [[NFTerm]]) -> NFTable {
     let marks = [NFTerm.isNew, .transport(17)].flatMap { packets in
       [IPAddress.Family.v4, .v6].map { [packets, NFTerm.raiseHopLimit($0)] }

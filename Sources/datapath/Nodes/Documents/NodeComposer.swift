@@ -35,6 +35,7 @@ public struct NodeComposer: Sendable {
     var remotes: [RemoteEndpoint]
     var rules: String
     var groups: Set<String>
+    var isCopied: Bool
   }
 
   private struct Diverted: Equatable, Sendable {
@@ -228,11 +229,16 @@ public struct NodeComposer: Sendable {
       (!checksConsent || DiversionConsent.allows($0, in: part.name, objects))
         && seen.insert($0.service).inserted
     }
-    if let name = part.rules, var groups = part.access?.callingGroups, spec.table == .shared {
-      groups.formUnion(DoorRules.groups(of: out.part.doors))
+    if let name = part.rules, spec.table == .shared {
       guard let rules = tables.rules[name] else { return nil }
-      out.part.access?.outbound += rules.rules.openDestinations(for: groups)
-      out.outbound = destinations(in: shared, rules, for: groups)
+      completeFilter(of: &out, rules, shared, isCopied: false)
+    } else if let cover,
+      let rules = tables.rules.values.filter({ $0.slice == part.name }).min(by: {
+        $0.name < $1.name
+      })
+    {
+      // A copy does not name its rules. Those of another version open nothing either.
+      completeFilter(of: &out, rules, cover, isCopied: true)
     }
     add(all, to: &out, objects)
     for shard in cover ?? [] where !shard.fallbacks.isEmpty {
@@ -245,16 +251,31 @@ public struct NodeComposer: Sendable {
     return out
   }
 
+  /// - Parameter isCopied: true if the filter has its permits already.
+  private mutating func completeFilter(
+    of out: inout WrittenPart, _ rules: TableRules, _ shards: [TableShard], isCopied: Bool
+  ) {
+    guard var groups = out.part.access?.callingGroups else { return }
+    if !isCopied {
+      groups.formUnion(DoorRules.groups(of: out.part.doors))
+      out.part.access?.outbound += rules.rules.openDestinations(for: groups)
+    }
+    let waiting = rules.rules.waiting(among: groups)
+    guard !waiting.isEmpty else { return }
+    out.part.access?.waiting = waiting
+    out.outbound = destinations(in: shards, rules, for: groups, isCopied: isCopied)
+  }
+
   /// Returns one text for each shard, so that a change touches only one. Each repeats its permits, so if that makes them too
   /// long, it returns one text for all.
   private mutating func destinations(
-    in shards: [TableShard], _ rules: TableRules, for groups: Set<String>
-  )
-    -> [[UInt8]]
-  {
+    in shards: [TableShard], _ rules: TableRules, for groups: Set<String>, isCopied: Bool
+  ) -> [[UInt8]] {
     func text(_ name: String, _ remotes: [RemoteEndpoint]) -> [UInt8] {
-      outbound.output(for: name, Filtered(remotes: remotes, rules: rules.name, groups: groups)) {
+      let input = Filtered(remotes: remotes, rules: rules.name, groups: groups, isCopied: isCopied)
+      return outbound.output(for: name, input) {
         let found = rules.rules.destinations(among: remotes, for: groups)
+          .filter { !isCopied || $0.isClosed }
         return Array(found.map(\.json.bytes).joined(separator: [UInt8(ascii: ",")]))
       }
     }

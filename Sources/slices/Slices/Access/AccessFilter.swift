@@ -20,6 +20,9 @@ public struct AccessFilter: Hashable, Sendable {
     /// `nil`: all.
     var addresses: [IPAddress]?
     var permits: [Permit]
+
+    /// True if it only says that the addresses are known.
+    public var isClosed: Bool { permits.isEmpty }
   }
 
   /// If `false`, the filter only counts.
@@ -31,6 +34,9 @@ public struct AccessFilter: Hashable, Sendable {
   /// Further callers of these groups, on a standalone host. The prefixes of a group do not overlap.
   var ranges: [String: [IPPrefix]] = [:]
   public var outbound: [Destination] = []
+  /// The groups whose calls to a Service wait while `outbound` lacks the chosen endpoint, ascending. If there are any,
+  /// `outbound` also lists the endpoints that no rule opens.
+  public var waiting: [String] = []
   var inbound: [Destination] = []
   /// The gateways of other clusters, which `starling verify` contacts from a standalone host.
   var gateways: [IPAddress] = []
@@ -62,6 +68,7 @@ extension AccessFilter {
       "enforced": .bool(isEnforced), "groups": .object(groups.mapValues { .descriptions($0) }),
       "outbound": .array(outbound.map(\.json)), "inbound": .array(inbound.map(\.json)),
       "ranges": ranges.isEmpty ? nil : .object(ranges.mapValues { .descriptions($0) }),
+      "waiting": waiting.isEmpty ? nil : .descriptions(waiting),
       "pods": .texts(pods.mapValues(\.description)),
     ])
   }
@@ -82,6 +89,7 @@ extension AccessFilter {
       }
     }
     outbound = (json["outbound"]?.array ?? []).map(Destination.init)
+    waiting = (json["waiting"]?.array ?? []).compactMap(\.string)
     inbound = (json["inbound"]?.array ?? []).map(Destination.init)
     pods = (json["pods"]?.texts ?? [:]).compactMapValues { IPAddress($0) }
   }

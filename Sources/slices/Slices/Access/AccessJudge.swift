@@ -8,7 +8,7 @@ public struct AccessJudge: Sendable {
     var open: [AccessFilter.Permit] = []
 
     init(_ destinations: [AccessFilter.Destination]) {
-      for destination in destinations {
+      for destination in destinations where !destination.isClosed {
         guard let addresses = destination.addresses else {
           open += destination.permits
           continue

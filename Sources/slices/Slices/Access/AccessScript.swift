@@ -60,7 +60,8 @@ public struct AccessScript: Hashable, Sendable {
     let leaving = "oifname \"\(device)\" \(part.ip) daddr != \(block)"
     let arriving = "iifname \"\(device)\" \(part.ip) saddr != \(block)"
     let (outbound, inbound) = (
-      check(filter.outbound, .outbound, part), check(filter.inbound, .inbound, part)
+      check(filter.outbound, .outbound, part, unlisted: waits(of: filter.waiting, part)),
+      check(filter.inbound, .inbound, part)
     )
     chains["forward", default: []] += [
       // A gateway passes on the answers to its siblings' calls.
@@ -111,9 +112,23 @@ public struct AccessScript: Hashable, Sendable {
     [part.set(group), part.ranges(group)].filter { sets[$0] != nil || ranges[$0] != nil }
   }
 
+  /// kube-proxy may know a new endpoint before the filter does. A refusal would end the call, whereas a client repeats a
+  /// dropped packet. A client that has chosen the address itself is refused, so that it leaves an address that has gone.
+  ///
+  /// A node gives the calls to a Service the highest hop limit. The kernel lowers it before the hook (`ip_forward`).
+  private func waits(of groups: [String], _ part: Part) -> [String] {
+    guard part.isEnforced else { return [] }
+    let isForService = part.family == .v4 ? "ip ttl 254" : "ip6 hoplimit 254"
+    return groups.flatMap { setNames(of: $0, part) }.map {
+      "\(isForService) \(part.ip) saddr @\($0) drop"
+    }
+  }
+
+  /// - Parameter unlisted: the last rules before the refusal, for addresses that no destination has.
   /// - Returns: the name of the chain that decides.
   private mutating func check(
-    _ destinations: [AccessFilter.Destination], _ direction: AccessCounts.Direction, _ part: Part
+    _ destinations: [AccessFilter.Destination], _ direction: AccessCounts.Direction, _ part: Part,
+    unlisted: [String] = []
   ) -> String {
     let (prefix, ip) = ("\(direction.rawValue)/\(part.slice)", part.ip)
     let chain = "\(prefix)/\(ip)"
@@ -129,37 +144,44 @@ public struct AccessScript: Hashable, Sendable {
         rules += lines
         continue
       }
-      chains["\(chain)/\(index)"] = lines
+      chains["\(chain)/\(index)"] = lines + (unlisted.isEmpty ? [] : ["goto \(chain)/listed"])
       for address in addresses where address.family == part.family {
         listed.append(Jump(address: address, number: index))
       }
     }
     jumps[chain] = listed
     objects.insert("map inet \(Self.table) \(Self.map(chain)) { type \(part.type) : verdict; }")
-    rules.insert("\(address) vmap @\(Self.map(chain))", at: 0)
     objects.insert(
       "set inet \(Self.table) \(chain) { type \(part.type) . \(part.type) . inet_proto . inet_service; flags dynamic, timeout; timeout 1d; size \(AccessCounts.flowLimit); }"
     )
-    chains[chain] =
-      rules + (part.ends ? [Self.reset] : []) + [
+    if part.ends { rules.append(Self.reset) }
+    let refusal =
+      [
         "ct state new meta l4proto { tcp, udp, sctp } update @\(chain) { \(ip) saddr . \(address) . meta l4proto . th dport counter }",
         "ct state new \(counter("\(prefix)/\(AccessCounts.noRule)"))",
       ] + (part.isEnforced ? EndpointRules.refusal(part.family.nftMatch) : [])
+    chains[chain] = ["\(address) vmap @\(Self.map(chain))"] + rules + unlisted + refusal
+    if !unlisted.isEmpty { chains["\(chain)/listed"] = rules + refusal }
     return chain
   }
 
-  /// Joins the destinations with equal permits and sorts them, so that a chain keeps its number.
+  /// Joins the destinations with equal permits and sorts them, so that a chain keeps its number. The closed one is last,
+  /// so that it hides no permit.
   private func merged(_ all: [AccessFilter.Destination]) -> [AccessFilter.Destination] {
     var addresses: [[AccessFilter.Permit]: [IPAddress]] = [:]
     for destination in all {
       guard let own = destination.addresses else { continue }
       addresses[destination.permits, default: []] += own
     }
+    let closed = addresses.removeValue(forKey: []).map {
+      [AccessFilter.Destination(addresses: $0, permits: [])]
+    }
     let named = addresses.map { permits, addresses in
       let name = AccessFilter.Destination(addresses: nil, permits: permits).json.description
       return (name: name, value: AccessFilter.Destination(addresses: addresses, permits: permits))
     }
     return all.filter { $0.addresses == nil } + named.sorted { $0.name < $1.name }.map(\.value)
+      + (closed ?? [])
   }
 
   private static func map(_ chain: String) -> String { "\(chain)/to" }

@@ -21,11 +21,10 @@ struct DestinationTable {
   private var last: (kind: Kind, index: Int?)?
   private var byPermits: [[Permit]: Int] = [:]
 
-  /// A rule for every port of every service needs no addresses.
   init(_ rules: [String: [AccessRule]], _ permit: @escaping (AccessRule) -> Permit) {
-    let open = (rules["*"] ?? []).filter(\.ports.isEmpty)
+    let open = (rules["*"] ?? []).filter { !$0.needsAddresses }
     if !open.isEmpty { destinations = [Destination(addresses: nil, permits: open.map(permit))] }
-    self.rules = rules.mapValues { $0.filter { $0.service != "*" || !$0.ports.isEmpty } }
+    self.rules = rules.mapValues { $0.filter(\.needsAddresses) }
     self.permit = permit
   }
 
@@ -79,6 +78,11 @@ struct DestinationTable {
       return rule.ports.isEmpty ? dialled + [ping] : dialled
     }
   }
+}
+
+extension AccessRule {
+  /// False for a rule for every port of every service.
+  var needsAddresses: Bool { service != "*" || !ports.isEmpty }
 }
 
 extension PolicyPort {

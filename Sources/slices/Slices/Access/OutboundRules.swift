@@ -54,7 +54,15 @@ public struct OutboundRules: Hashable, Sendable {
     Self.part(of: table.destinations, for: groups)
   }
 
-  /// Returns what they may reach besides, among some endpoints.
+  /// Returns those of the groups that may call an endpoint only once the filter has its address, ascending.
+  public func waiting(among groups: Set<String>) -> [String] {
+    let named = rules.values.joined().filter(\.needsAddresses).map {
+      $0.source.group ?? AccessFilter.everyone
+    }
+    return groups.intersection(named).sorted()
+  }
+
+  /// Returns what the callers of these groups may reach among some endpoints, and then the rest as a closed destination.
   public func destinations(among endpoints: [RemoteEndpoint], for groups: Set<String>)
     -> [AccessFilter.Destination]
   {
@@ -63,7 +71,10 @@ public struct OutboundRules: Hashable, Sendable {
       _ = table.add(
         endpoint.address, of: endpoint.service, endpoint.ports, limit: AccessCompiler.byteLimit)
     }
-    return Self.part(of: table.destinations.filter { $0.addresses != nil }, for: groups)
+    let open = Self.part(of: table.destinations.filter { $0.addresses != nil }, for: groups)
+    let listed = Set(open.flatMap { $0.addresses ?? [] })
+    let rest = endpoints.map(\.address).filter { !listed.contains($0) }
+    return rest.isEmpty ? open : open + [.init(addresses: rest, permits: [])]
   }
 
   /// Leaves out the permits of other groups.
