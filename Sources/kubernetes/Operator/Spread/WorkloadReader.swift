@@ -169,10 +169,16 @@ struct WorkloadReader: Sendable {
     workload.lacksClaim = lackingClaims.contains(deployment.key)
     guard deployment.isRollingOut, !deployment.isPaused else { return }
     let oldPods = Int(deployment.existingReplicas - deployment.updatedReplicas)
-    let isIdle = workload.ready == workload.replicas && fitting == workload.ready
+    let isFull = oldPods > 0 && fitting == workload.replicas && lacksRoom && !workload.lacksClaim
+    // With `maxUnavailable: 0`, Kubernetes ends not even an unready old Pod while the new ones wait for room
+    // (`maxScaledDown` in `reconcileOldReplicaSets`, pkg/controller/deployment).
+    let isStuck = isFull && deployment.maxUnavailable == 0
     var rollout = LocalDeployment.Rollout(
       oldPods: oldPods, maxUnavailable: Int(deployment.maxUnavailable),
-      isBlocked: oldPods > 0 && isIdle && lacksRoom && !workload.lacksClaim)
+      isBlocked: (isFull && fitting == workload.ready) || (isStuck && fitting == oldPods))
+    // The status does not say which Pods are ready. Some new ones are, if the old ones are too few for that number.
+    rollout.isHeldByFailedPods =
+      isStuck && workload.ready == fitting - oldPods && workload.ready > oldPods
     rollout.hasUnreadyPods =
       fitting > Int(deployment.availableReplicas) || workload.lacksClaim
       || (deployment.hasRefusedPods && !deployment.exceedsQuota)

@@ -8,8 +8,10 @@ public struct LocalDeployment: Hashable, Sendable {
     public var oldPods: Int
     /// How many Pods it may end before their successors are ready.
     public var maxUnavailable: Int
-    /// True if no Pod is missing or starting, and a new one finds no room.
+    /// True if no Pod is missing, no new one is starting, and a new one finds no room.
     public var isBlocked: Bool
+    /// True if the new Pods that have room are ready, and the old ones are not and hold the room of the rest.
+    public var isHeldByFailedPods = false
     /// True if a Pod is not ready for another reason than room.
     public var hasUnreadyPods = false
     /// True if the platform has declared it failed.

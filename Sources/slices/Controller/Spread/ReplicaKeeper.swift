@@ -45,10 +45,18 @@ struct ReplicaKeeper: Sendable {
     readiness.observe(workload, spread, room: room.room, published: published, &waits)
     report.ceiling = room.ceiling.map(bounded)
     if workload.rollout != nil, room.peak < workload.replicas { report.peak = bounded(room.peak) }
-    report.working = (readiness.working ?? room.surgeLimit).map(bounded)
+    report.working = working(in: workload).map(bounded)
     if workload.state != .notKubernetes { report.pods = pods }
     (previous, nextDeadline) = (workload, waits.next)
     return report
+  }
+
+  /// The Pod that a blocked rollout gives up may be a ready one, even beside Pods that fail. So it needs a replacement too.
+  private func working(in workload: LocalDeployment) -> Int? {
+    guard let ready = readiness.working else { return room.surgeLimit }
+    let isFreeing =
+      workload.rollout?.isBlocked == true && room.surgeLimit ?? .max < workload.replicas
+    return isFreeing ? ready - 1 : ready
   }
 
   private var pods: ReplicaReport.Pods {

@@ -33,6 +33,8 @@ struct RoomTracker: Sendable {
   private var revision: String?
   /// The count when the rollout was found blocked, and the fewest Pods that stay whatever the spread's minimum is.
   private var blocked: (replicas: Int, least: Int)?
+  /// True if `rolloutLimit` has fallen for failed Pods. It does so once, in case they are of the new version after all.
+  private var hasGivenWay = false
   private var shortSince: Instant?
   private var movedAt = Instant.zero
   private var completedAt: Instant?
@@ -103,6 +105,10 @@ struct RoomTracker: Sendable {
     if !isNew, let known, known > 0, known + 1 < workload.replicas - rollout.maxUnavailable {
       rolloutLimit = known
     }
+    // One replica fewer takes a new Pod that has no room, and lets Kubernetes end a failed one.
+    if rollout.isHeldByFailedPods, isStalled, !hasGivenWay {
+      (rolloutLimit, hasGivenWay) = (min(rolloutLimit ?? .max, workload.replicas - 1), true)
+    }
     isSurgeFailing =
       surgeLimit != nil && rollout.hasUnreadyPods
       && waits.hasPassed(stalledAt + workload.readyDelay)
@@ -125,6 +131,6 @@ struct RoomTracker: Sendable {
 
   private mutating func lift(now: Instant) {
     if let rolloutLimit { retry = (rolloutLimit, now + Self.retryTime) }
-    (rolloutLimit, surgeLimit, blocked) = (nil, nil, nil)
+    (rolloutLimit, surgeLimit, blocked, hasGivenWay) = (nil, nil, nil, false)
   }
 }
