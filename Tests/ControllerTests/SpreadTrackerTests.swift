@@ -265,9 +265,11 @@ private struct SpreadWorld {
     spread.own.rollout = .init(oldPods: 1, maxUnavailable: 0)
     spread.own.rollout?.hasUnreadyPods = true
     #expect(spread.run(for: 120) == 4)
+    spread.own.rollout = .init(oldPods: 1, maxUnavailable: 0)
     spread.own.rollout?.isHeldByFailedPods = true
-    #expect(spread.run(for: 80) == 4 && spread.run(for: 20) == 3)
-    spread.own.ready = 2
+    spread.own.rollout?.isOverdue = true
+    #expect(spread.run(for: 90) == 4 && spread.run(for: 1) == 3)
+    spread.own.rollout?.isHeldByFailedPods = false
     #expect(spread.run(for: 200) == 3)
     (spread.own.rollout, spread.own.ready) = (nil, 3)
     #expect(spread.run(for: 20) == 4)
@@ -277,7 +279,6 @@ private struct SpreadWorld {
     var spread = try SpreadWorld { $0.replicas = 12 }
     spread.own.ready = 3
     spread.own.rollout = .init(oldPods: 4, maxUnavailable: 0, isBlocked: true)
-    spread.own.rollout?.hasUnreadyPods = true
     spread.report("b", ready: 5, share: 5)
     spread.report("c", ready: 4, share: 5)
     #expect(spread.run(for: 150) == 4 && spread.published?.working == 2)

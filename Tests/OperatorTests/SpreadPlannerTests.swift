@@ -75,6 +75,50 @@ import Testing
     #expect(passes.map(\.unwatched) == [[], [], [], types, [], []])
   }
 
+  /// Of three Pods with room, two are ready, and a fourth is Pending.
+  @Test(arguments: [
+    (3, 2, "new", "held"), (1, 0, "new", "blocked"), (2, 1, "new", "blocked"),
+    (3, 1, "new", "unready"), (1, 0, "old", "unready"),
+  ])
+  mutating func replicaSetsTellWhoseUnreadyPodHoldsTheRoom(
+    updated: Int, ready: Int, pending: String, verdict: String
+  ) throws {
+    let revision = JSON.texts([K8s.Deployment.revision: "5"])
+    put(
+      .workloads, cap: nil, spec: ["replicas": 3],
+      status: ["replicas": 4, "availableReplicas": 2, "updatedReplicas": .integer(Int64(updated))])
+    try set("annotations", of: .workloads, revision)
+    try set("uid", of: .workloads, "web")
+    let condition: JSON = ["type": "PodScheduled", "status": "False", "reason": "Unschedulable"]
+    put(.unscheduledPods, cap: nil, spec: .empty, status: ["conditions": [condition]])
+    try set("labels", of: .unscheduledPods, .texts(["pod-template-hash": pending]))
+    try set(
+      "ownerReferences", of: .unscheduledPods,
+      [["kind": "ReplicaSet", "name": .string("web-\(pending)")]])
+    var peer = OperatorPeer("a", gateways: 1)
+    func pass(at seconds: Int) -> OperatorPeer.Pass {
+      peer.pass(
+        objects, registers, now: Now(instant: .zero + .seconds(seconds), wallMilliseconds: 1))
+    }
+    #expect(pass(at: 10).watched.contains(.revisions))
+
+    var new = KubernetesObject(
+      .revisions, ObjectKey(namespace: "shop", name: "web-new"),
+      ["status": ["availableReplicas": .integer(Int64(ready))]])
+    new.json["metadata"]?["annotations"] = revision
+    new.json["metadata"]?["ownerReferences"] = [["uid": "web", "controller": true]]
+    objects.put(new, .revisions)
+    let rollout = try #require(pass(at: 20).local.deployments?["blue"]?.values.first?.rollout)
+    let found = [
+      "held": rollout.isHeldByFailedPods, "blocked": rollout.isBlocked,
+      "unready": rollout.hasUnreadyPods,
+    ]
+    #expect(Array(found.filter(\.value).keys) == [verdict])
+
+    put(.workloads, cap: nil, spec: ["replicas": 3])
+    #expect(pass(at: 30).unwatched == [.revisions])
+  }
+
   @Test mutating func whatIsMissingIsNamed() {
     #expect(workload?.state == .noDeployment)
     put(.workloads, cap: "9", spec: .empty)

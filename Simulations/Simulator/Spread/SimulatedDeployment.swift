@@ -178,6 +178,7 @@ final class SimulatedDeployment {
     }
     startPods()
     writePendingPods()
+    writeReplicaSet()
     writeStatus(refusal: refusal)
   }
 
@@ -248,13 +249,25 @@ final class SimulatedDeployment {
     server.patch(Self.id, ["status": status])
   }
 
+  /// Only that of the present template is read.
+  private func writeReplicaSet() {
+    let id = Self.id(.revisions, "\(Self.id.key.name)-\(rollout.version)")
+    let ready = pods.count { $0.version == rollout.version && isReady($0) }
+    server.apply(
+      id, annotations: [K8s.Deployment.revision: "\(revision)"],
+      ["status": ["availableReplicas": .integer(Int64(ready))]])
+    let owner: JSON = ["uid": .string(server[Self.id]?.uid ?? ""), "controller": true]
+    server.patch(id, ["metadata": ["ownerReferences": [owner]]])
+  }
+
   private func writePendingPods() {
-    let ids = pods.filter { $0.readyAt == nil }.map {
-      Self.id(.unscheduledPods, "pod-\($0.number)")
-    }
-    for id in ids where !pending.contains(id) {
-      server.apply(id, labels: ["pod-template-hash": "1"])
-      let owner: JSON = ["kind": "ReplicaSet", "name": .string("\(Self.id.key.name)-1")]
+    let waiting = pods.filter { $0.readyAt == nil }
+    let ids = waiting.map { Self.id(.unscheduledPods, "pod-\($0.number)") }
+    for (id, pod) in zip(ids, waiting) where !pending.contains(id) {
+      server.apply(id, labels: ["pod-template-hash": "\(pod.version)"])
+      let owner: JSON = [
+        "kind": "ReplicaSet", "name": .string("\(Self.id.key.name)-\(pod.version)"),
+      ]
       let condition: JSON = ["type": "PodScheduled", "status": "False", "reason": "Unschedulable"]
       server.patch(
         id, ["metadata": ["ownerReferences": [owner]], "status": ["conditions": [condition]]])

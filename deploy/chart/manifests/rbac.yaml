@@ -28,7 +28,8 @@ rules:
   - {apiGroups: [""], resources: [namespaces, nodes, pods], verbs: [get, list, watch]}
   - {apiGroups: [""], resources: [resourcequotas, limitranges], verbs: [get, list, watch]}
   - {apiGroups: [networking.k8s.io], resources: [servicecidrs], verbs: [get, list, watch]}
-  # The wanted numbers of Pods tell a scale-down from a failure. Read only while a slice has traffic.followReplicas.
+  # The wanted numbers of Pods tell a scale-down from a failure. Read only while a slice has traffic.followReplicas,
+  # or the rollout of a spread lacks room.
   - {apiGroups: [apps], resources: [replicasets, statefulsets], verbs: [list, watch]}
   # Derived Services; those of users are read only by the peer's own rule of touching only its labelled objects.
   - {apiGroups: [""], resources: [services], verbs: [get, list, watch, create, patch, delete]}

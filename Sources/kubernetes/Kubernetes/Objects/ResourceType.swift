@@ -55,6 +55,10 @@ public struct ResourceType: Hashable, Comparable, Sendable, CustomStringConverti
     group: "apps", plural: "deployments", kind: "Deployment")
   /// The Deployments of all namespaces. A peer watches `deployments` only in its own.
   public static let workloads = deployments.selecting("workloads")
+  public static let replicaSets = ResourceType(
+    group: "apps", plural: "replicasets", kind: "ReplicaSet")
+  /// The ReplicaSets, with the fields that a spread needs of a rollout.
+  public static let revisions = replicaSets.selecting("revisions")
   public static let unscheduledPods = pods.selecting("unscheduled")
   public static let autoscalers = ResourceType(
     group: "autoscaling", version: "v2", plural: "horizontalpodautoscalers",

@@ -71,13 +71,17 @@ extension K8s {
       }
     }
 
+    /// The ReplicaSet that owns the Pod.
+    public var replicaSet: ObjectKey? {
+      let owner = object.metadata.items("ownerReferences").first { $0["kind"] == "ReplicaSet" }
+      return owner?["name"]?.string.map { ObjectKey(namespace: namespace, name: $0) }
+    }
+
     /// The Pod's Deployment. Its ReplicaSets are named after it and their template's hash (`getNewReplicaSet` in
     /// pkg/controller/deployment).
     public var deployment: ObjectKey? {
-      guard let hash = labels["pod-template-hash"],
-        let owner = object.metadata.items("ownerReferences").first(where: {
-          $0["kind"] == "ReplicaSet"
-        })?["name"]?.string, owner.hasSuffix("-\(hash)")
+      guard let hash = labels["pod-template-hash"], let owner = replicaSet?.name,
+        owner.hasSuffix("-\(hash)")
       else { return nil }
       return ObjectKey(namespace: namespace, name: String(owner.dropLast(hash.count + 1)))
     }

@@ -4,7 +4,7 @@ internal import Kubernetes
 /// A ReplicaSet or a StatefulSet: an object that says how many Pods of a template there should be.
 struct ReplicaOwner: Hashable, Sendable {
   static let types = [
-    ResourceType(group: "apps", plural: "replicasets", kind: "ReplicaSet"),
+    .replicaSets,
     ResourceType(group: "apps", plural: "statefulsets", kind: "StatefulSet"),
   ]
 

@@ -36,6 +36,8 @@ struct SpreadPlanner: Sendable {
           name, isInSlice: namespaces[name.namespace] == slice.name, in: objects)
       }
     }
+    let hasRollouts = out.values.contains { $0.values.contains { $0.rollout != nil } }
+    reader.endPass(hasRollouts: hasRollouts, effects: &effects)
     lacksRole = out.values.contains { $0.values.contains { $0.state == .noRole } }
     return out
   }

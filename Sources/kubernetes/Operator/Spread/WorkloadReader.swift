@@ -61,11 +61,17 @@ struct WorkloadReader: Sendable {
   private var autoscalers: [ObjectKey: ObjectKey] = [:]
   /// The number of unschedulable Pods of each Deployment.
   private var unschedulable: [ObjectKey: Int] = [:]
+  /// The same of each ReplicaSet.
+  private var unschedulableOfSets: [ObjectKey: Int] = [:]
+  private var replicaSets = ReplicaSetReader()
+  /// True if a Deployment of this pass needs them.
+  private var needsReplicaSets = false
   private var lackingClaims: Set<ObjectKey> = []
   /// The Services with outside clients, keyed by namespace and name.
   private var entrances: [String: [String: Entrance]] = [:]
 
   mutating func update(_ objects: ClusterObjects, changed: Changes<ObjectID>) {
+    replicaSets.update(objects, changed: changed)
     if changed.contains(where: { $0.type == .autoscalers }) {
       autoscalers = objects.list(K8s.Autoscaler.self).reduce(into: [:]) { all, autoscaler in
         guard let key = autoscaler.deployment else { return }
@@ -73,10 +79,11 @@ struct WorkloadReader: Sendable {
       }
     }
     if changed.contains(where: { $0.type == .unscheduledPods }) {
-      (unschedulable, lackingClaims) = ([:], [])
+      (unschedulable, unschedulableOfSets, lackingClaims) = ([:], [:], [])
       for pod in objects.all(.unscheduledPods).map(K8s.Pod.init) {
         guard pod.isUnschedulable, !pod.isTerminating, let key = pod.deployment else { continue }
         unschedulable[key, default: 0] += 1
+        if let set = pod.replicaSet { unschedulableOfSets[set, default: 0] += 1 }
         if pod.waitsForClaim { lackingClaims.insert(key) }
       }
     }
@@ -92,6 +99,12 @@ struct WorkloadReader: Sendable {
         }
       if entrances[id.key.namespace]?.isEmpty == true { entrances[id.key.namespace] = nil }
     }
+  }
+
+  /// Begins or ends the watch of ReplicaSets. Call it after the Deployments of a pass have been read.
+  mutating func endPass(hasRollouts: Bool, effects: inout [Operator.Effect]) {
+    let isNeeded = exchange(&needsReplicaSets, with: false)
+    replicaSets.follow(isNeeded: isNeeded, hasRollouts: hasRollouts, effects: &effects)
   }
 
   private func entrances(of deployment: K8s.Deployment) -> [String: Entrance] {
@@ -132,7 +145,7 @@ struct WorkloadReader: Sendable {
   /// Returns `nil` until the objects are known.
   ///
   /// - Parameter isInSlice: whether the namespace takes part in the spread's slice. Other slices learn nothing of it.
-  func workload(_ name: DeploymentName, isInSlice: Bool, in objects: ClusterObjects)
+  mutating func workload(_ name: DeploymentName, isInSlice: Bool, in objects: ClusterObjects)
     -> LocalDeployment?
   {
     guard isInSlice else { return LocalDeployment(.notInSlice) }
@@ -152,7 +165,7 @@ struct WorkloadReader: Sendable {
     out.readyDelay = .seconds(deployment.minReadySeconds)
     out.hasOutsideClients = !entrances(of: deployment).isEmpty
     if keepsOnePod(deployment) { out.leastCount = min(1, out.count) }
-    addPods(of: deployment, to: &out)
+    addPods(of: deployment, to: &out, in: objects)
     let target = target(of: key, in: objects)
     out.target = objects[target]?.uid ?? ""
     if let autoscaler = autoscalers[key].flatMap({ objects.get(K8s.Autoscaler.self, $0) }) {
@@ -161,7 +174,9 @@ struct WorkloadReader: Sendable {
     return out
   }
 
-  private func addPods(of deployment: K8s.Deployment, to workload: inout LocalDeployment) {
+  private mutating func addPods(
+    of deployment: K8s.Deployment, to workload: inout LocalDeployment, in objects: ClusterObjects
+  ) {
     let pending = unschedulable[deployment.key] ?? 0
     let fitting = max(workload.ready, Int(deployment.existingReplicas) - pending)
     let lacksRoom = pending > 0 || deployment.exceedsQuota
@@ -170,17 +185,24 @@ struct WorkloadReader: Sendable {
     guard deployment.isRollingOut, !deployment.isPaused else { return }
     let oldPods = Int(deployment.existingReplicas - deployment.updatedReplicas)
     let isFull = oldPods > 0 && fitting == workload.replicas && lacksRoom && !workload.lacksClaim
-    // With `maxUnavailable: 0`, Kubernetes ends not even an unready old Pod while the new ones wait for room
-    // (`maxScaledDown` in `reconcileOldReplicaSets`, pkg/controller/deployment).
-    let isStuck = isFull && deployment.maxUnavailable == 0
     var rollout = LocalDeployment.Rollout(
       oldPods: oldPods, maxUnavailable: Int(deployment.maxUnavailable),
-      isBlocked: (isFull && fitting == workload.ready) || (isStuck && fitting == oldPods))
-    // The status does not say which Pods are ready. Some new ones are, if the old ones are too few for that number.
-    rollout.isHeldByFailedPods =
-      isStuck && workload.ready == fitting - oldPods && workload.ready > oldPods
+      isBlocked: isFull && fitting == workload.ready)
+    var hasUnreadyPods = fitting > Int(deployment.availableReplicas)
+    // With `maxUnavailable: 0`, Kubernetes ends not even an unready old Pod while the new ones wait for room
+    // (`maxScaledDown` in `reconcileOldReplicaSets`, pkg/controller/deployment).
+    if hasUnreadyPods, rollout.maxUnavailable == 0 {
+      if isFull { needsReplicaSets = true }
+      if let (key, ready) = replicaSets.newest(of: deployment, in: objects),
+        Int(deployment.updatedReplicas) - unschedulableOfSets[key, default: 0] == ready
+      {
+        hasUnreadyPods = false
+        rollout.isHeldByFailedPods = isFull && ready == workload.ready && workload.replicas > 1
+        rollout.isBlocked = isFull && !rollout.isHeldByFailedPods
+      }
+    }
     rollout.hasUnreadyPods =
-      fitting > Int(deployment.availableReplicas) || workload.lacksClaim
+      hasUnreadyPods || workload.lacksClaim
       || (deployment.hasRefusedPods && !deployment.exceedsQuota)
     rollout.isOverdue = deployment.isOverdue
     rollout.revision = deployment.annotations[K8s.Deployment.revision] ?? ""

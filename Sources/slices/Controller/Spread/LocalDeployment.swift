@@ -12,7 +12,7 @@ public struct LocalDeployment: Hashable, Sendable {
     public var isBlocked: Bool
     /// True if the new Pods that have room are ready, and the old ones are not and hold the room of the rest.
     public var isHeldByFailedPods = false
-    /// True if a Pod is not ready for another reason than room.
+    /// True if a Pod that may be new is not ready for another reason than room.
     public var hasUnreadyPods = false
     /// True if the platform has declared it failed.
     public var isOverdue = false

@@ -33,8 +33,6 @@ struct RoomTracker: Sendable {
   private var revision: String?
   /// The count when the rollout was found blocked, and the fewest Pods that stay whatever the spread's minimum is.
   private var blocked: (replicas: Int, least: Int)?
-  /// True if `rolloutLimit` has fallen for failed Pods. It does so once, in case they are of the new version after all.
-  private var hasGivenWay = false
   private var shortSince: Instant?
   private var movedAt = Instant.zero
   private var completedAt: Instant?
@@ -106,8 +104,8 @@ struct RoomTracker: Sendable {
       rolloutLimit = known
     }
     // One replica fewer takes a new Pod that has no room, and lets Kubernetes end a failed one.
-    if rollout.isHeldByFailedPods, isStalled, !hasGivenWay {
-      (rolloutLimit, hasGivenWay) = (min(rolloutLimit ?? .max, workload.replicas - 1), true)
+    if rollout.isHeldByFailedPods, isStalled {
+      rolloutLimit = min(rolloutLimit ?? .max, workload.replicas - 1)
     }
     isSurgeFailing =
       surgeLimit != nil && rollout.hasUnreadyPods
@@ -131,6 +129,6 @@ struct RoomTracker: Sendable {
 
   private mutating func lift(now: Instant) {
     if let rolloutLimit { retry = (rolloutLimit, now + Self.retryTime) }
-    (rolloutLimit, surgeLimit, blocked, hasGivenWay) = (nil, nil, nil, false)
+    (rolloutLimit, surgeLimit, blocked) = (nil, nil, nil)
   }
 }
