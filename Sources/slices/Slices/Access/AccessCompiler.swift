@@ -16,7 +16,7 @@ public struct AccessCompiler: Equatable, Sendable {
   private var outbound: [AccessFilter.Destination] = []
   /// The rules for the calls of this cluster.
   public let rules: OutboundRules
-  /// Exporters with services that did not fit. Calls to these services are refused.
+  /// Exporters with services that did not fit. Calls to these services fail.
   public private(set) var truncated: [String] = []
 
   /// Compiles a slice's rules for one cluster.
