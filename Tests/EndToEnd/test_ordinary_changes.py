@@ -23,6 +23,7 @@ from lab.ordinary_changes import (
     roll_out,
     without_loss,
 )
+from lab.request_stream import Streams
 
 pytestmark = pytest.mark.slow
 
@@ -153,6 +154,27 @@ def test_rollouts_under_access_rules(pair, manifest):
     roll_out(FEW,
              (Application(first, "guarded-1", has_probe=False), second),
              (Application(second, "guarded-2", replicas=2), first))
+
+
+def test_a_new_endpoint_under_access_rules_while_the_clients_agent_starves(lab, pair, manifest):
+    """kube-proxy has the endpoint before the node's filter does. Calls may wait, and none may fail."""
+    apply_slice(manifest, access={"rules": [ALLOW_CLIENTS | {"to": {"service": f"{NAMESPACE}/starved"}}]})
+    here, server = pair[0], Application(pair[1], "starved")
+    name = installed.kubectl(here, "-n", NAMESPACE, "get", "pods", "-lapp=client",
+                             "-ojsonpath={.items[0].spec.nodeName}")
+    node, = (one for one in lab.clusters[here].nodes if one.name == name)
+    stream = server.stream_from(here)
+    with deployed(server), Streams("a starved agent", [stream]) as running:
+        with node.starving("starling-node"):
+            server.replicas = 2
+            server.apply()
+            eventually(lambda: any(one.error or one.repeats > 1 for one in stream.requests), 120,
+                       "a call meets the old filter", 0.1)
+        stream.wait_for_answers("answers of both Pods", lambda latest: len({one.pod for one in latest}) == 2, 40)
+        forbidden = f"import socket\nsocket.create_connection((b'{installed.name(1)}', 80), 10)"
+        refused = subprocess.run(installed.client(here, forbidden), input="", capture_output=True, text=True)
+    running.assert_no_loss(lambda _, request: not request.error)
+    assert "ConnectionRefusedError" in refused.stderr
 
 
 def test_a_nodes_document_from_a_list_of_objects(pair, manifest, tmp_path):

@@ -89,6 +89,25 @@ def test_a_version_that_fails_everywhere_moves_nowhere_and_is_undone(apps):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("cure", ["1", "3"], ids=["undo", "next_version"])
+def test_a_failed_pod_in_the_last_place_does_not_stop_its_cure(apps, cure):
+    def versions():
+        return sorted(pod["metadata"]["labels"]["version"] for pod in apps.home.items("pods"))
+    apps.apply(app("web", strategy=NEW_FIRST))
+    apps.spread({"web": 3})
+    apps.wait_for(apps.counts, web="3/3 0/0")
+    apps.home.apply(app("web", "2", strategy=NEW_FIRST, **FLAWS["unready"]))
+    eventually(lambda: versions() == [*"1112"], WAIT_SECONDS, "a Pod of the bad version", 1)
+    limit_pods(apps.home, 3)
+    apps.home.kubectl("delete", "pod", apps.home.items("pods", "-lversion=1")[0]["metadata"]["name"])
+    assert versions() == [*"112"]
+    apps.home.apply(app("web", cure, strategy=NEW_FIRST))
+    rolled_out(apps.home)
+    apps.wait_for(apps.counts, web="3/3 0/0")
+    assert versions() == [cure] * 3
+
+
+@pytest.mark.slow
 def test_a_standby_takes_over_whenever_its_autoscaler_came(apps):
     names = ["early", "late", "deleted", "paused", "owned"]
     apps.apply(*map(app, names))

@@ -8,7 +8,7 @@ import shlex
 import shutil
 import signal
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from . import cgroups, network
 from .shell import LabError, run
@@ -157,6 +157,19 @@ class Node:
 
     def start(self, component: str) -> None:
         self.file(f"/etc/lab/stopped/{component}").unlink(missing_ok=True)
+
+    @contextlib.contextmanager
+    def starving(self, program: str) -> Iterator[None]:
+        """Gives the node's processes of this name no CPU for the time of the block, also those of its Pods."""
+        names = self.run("sh", "-c", 'grep -lsx "$0" /proc/[0-9]*/comm || true', program)
+        processes = [path.split("/")[2] for path in names.split()]
+        if not processes:
+            raise LabError(f"the node {self.name} runs no {program}")
+        self.run("sh", "-c", 'kill -STOP "$@"', "sh", *processes)
+        try:
+            yield
+        finally:
+            self.run("sh", "-c", 'kill -CONT "$@"', "sh", *processes)
 
     def log(self, component: str, lines: int = 8) -> str:
         """The end of a component's log."""
