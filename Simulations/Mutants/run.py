@@ -19,8 +19,8 @@ from mutants import MUTANTS
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SIMULATOR = ROOT / "Simulations/Simulator"
-# A bug whose name begins with one of these needs only the runs of that flag.
-KINDS_OF_RUN = ("spread", "twins", "lasting")
+# A bug whose name begins with one of these needs only the runs of that flag, and any other only the fleet.
+KINDS_OF_RUN = ("traffic", "spread", "twins", "lasting")
 SWITCH = """
 #if canImport(Glibc)
   import Glibc
@@ -142,7 +142,7 @@ def judge(binary: pathlib.Path, number: int, seeds: int) -> tuple[bool, str]:
     """Returns whether the swarm is right about a bug, and a sentence. Bug 0 is none at all: the copy has to pass."""
     name = MUTANTS[number - 1][0] if number else "no bug"
     kind = name.partition(":")[0]
-    only = [f"--{kind}"] if kind in KINDS_OF_RUN else []
+    only = [f"--{kind}"] if kind in KINDS_OF_RUN else ["--fleet"] if number else []
     seed, failure = search(binary, number, *only, "--seeds", str(seeds if number else 100))
     if number and seed is not None and search(binary, 0, *only, "--from", str(seed), "--seeds", "1")[1]:
         return False, f"{name}: seed {seed} fails without the bug too"

@@ -16,6 +16,8 @@ struct Swarm: ParsableCommand {
   @Option(help: "Stop after this many minutes of CPU time, all cores together.")
   var minutes: Double?
   @Flag(help: "Stops at the first seed that fails.") var untilFailure = false
+  @Flag(help: "Runs only the fleet and the gateways, and none of the clusters below.")
+  var fleet = false
   @Flag(help: "Runs only the clusters with traffic, which one seed of four has.")
   var traffic = false
   @Flag(help: "Runs only the clusters with a spread, for every seed.") var spread = false
@@ -70,6 +72,7 @@ struct Swarm: ParsableCommand {
   }
 
   private func outcome(of seed: UInt64) -> Rehearsal.Outcome {
+    if fleet { return Rehearsal.fleetOutcome(of: seed) }
     if spread { return SpreadRehearsal(SpreadPlan(seed: seed)).run() }
     if lasting { return LastingRehearsal(LastingPlan(seed: seed)).run() }
     if twins { return TrafficRehearsal(.withTwins(seed: seed)).run() }

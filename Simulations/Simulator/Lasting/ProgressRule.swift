@@ -90,7 +90,9 @@ struct ProgressRule {
         // A peer that starts does not know the addresses that have ended.
         && faults.restarts[other] == nil
     }
-    let failure = world.clients[client].failure(calling: moving, among: world.clusters) { address in
+    let failure = world.clients[client].failure(
+      calling: moving, among: world.clusters, hasStandby: true
+    ) { address in
       address.flatMap(owner(of:)).map(serving.contains) != true
     }
     guard let failure else { return }

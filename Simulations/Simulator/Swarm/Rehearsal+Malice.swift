@@ -67,7 +67,7 @@ extension Rehearsal {
       signature: liar.sign([1]))
   }
 
-  /// The last words of an expelled member: the accused knows already that they mean nothing.
+  /// A member accuses another before all but the accused.
   func accuse(_ accused: Int, by liar: Int) {
     let accuser = simulation.machines[liar]
     guard accuser.isUp, let known = simulation.machines[accused].process?.peer.membership.record

@@ -54,9 +54,8 @@ public final class Rehearsal {
     public var openFaults: [OpenFault: String] = [:]
   }
 
-  /// Runs a fleet and, for one seed of four each, a pair of gateways, two with relays between them, and clusters with
-  /// traffic, with twins, with a spread or with lasting faults.
-  public static func outcome(of seed: UInt64) -> Outcome {
+  /// Runs a fleet and, for one seed of four each, a pair of gateways, or two with relays between them.
+  public static func fleetOutcome(of seed: UInt64) -> Outcome {
     var outcome = Rehearsal(Plan(seed: seed)).run()
     if seed.isMultiple(of: 4) {
       var tunnel = TunnelRehearsal(seed: seed)
@@ -65,6 +64,12 @@ public final class Rehearsal {
       var relays = RelayRehearsal(seed: seed)
       outcome.violations += relays.run()
     }
+    return outcome
+  }
+
+  /// Runs that and, for one seed of four each, clusters with traffic, with twins, with a spread or with lasting faults.
+  public static func outcome(of seed: UInt64) -> Outcome {
+    var outcome = fleetOutcome(of: seed)
     let clusters =
       LastingPlan.isRun(for: seed)
       ? LastingRehearsal(LastingPlan(seed: seed)).run()
@@ -318,6 +323,35 @@ public final class Rehearsal {
     if isDone, let least = rates.min(), least > Self.idleBytesPerSecond {
       invariants.violate("7: idle peers send \(least) bytes a second each", simulation)
     }
+    guard isDone else { return }
+    checkPatience()
+    checkLaterFloor()
+  }
+
+  /// 4: a floor counts beside an older and stricter one of its author. Neither is late enough to void anything.
+  private func checkLaterFloor() {
+    guard let machine = members.first else { return }
+    for time: UInt64 in [2, 1] {
+      let floor = Floor(grant: admins[0].grant, time: HybridTime(rawValue: time), keep: [])
+      let changeset = set.byRoot(floors: [floor], at: simulation.wallMilliseconds)
+      simulation.handle(.submitted([changeset], ticket: 0), at: machine.index)
+      simulation.run(for: .seconds(1))
+      if machine.process?.peer.state.counts(changeset.id) == true { continue }
+      invariants.violate("4: peer \(machine.index) drops its latest floor", simulation)
+    }
+  }
+
+  /// 6: an accused member has time to refute. It is paused, because a quick answer would hide a hasty verdict.
+  private func checkPatience() {
+    guard members.count > 2 else { return }
+    let (accused, pause) = (members[0], Duration.milliseconds(1_500))
+    simulation.pause(accused.index, for: pause)
+    accuse(accused.index, by: members[1].index)
+    let isEvicted = simulation.run(within: pause * 3, every: .milliseconds(100)) { _ in
+      members.dropFirst().contains { $0.process?.peer.membership.state(of: accused.id) == .dead }
+    }
+    guard isEvicted else { return }
+    invariants.violate("6: peer \(accused.index) was evicted in a short pause", simulation)
   }
 
   private static let idleBytesPerSecond = 600

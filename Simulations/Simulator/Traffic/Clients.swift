@@ -10,6 +10,8 @@ final class Clients {
   private var answers: [Int: [TrafficPlan.Service: (addresses: [IPAddress], ttl: Duration)]] = [:]
   /// The addresses of earlier answers, with the time at which the last cache drops them.
   private var cached: [TrafficPlan.Service: [IPAddress: Instant]] = [:]
+  /// The latest answer of any peer.
+  private var latest: [TrafficPlan.Service: [IPAddress]] = [:]
   /// The machines whose name server cannot be reached.
   private var lost: Set<Int> = []
 
@@ -49,6 +51,7 @@ final class Clients {
         (addresses: $0.addresses.sorted(), ttl: Duration.seconds($0.answers.first?.ttl ?? 0))
       }
       let old = exchange(&answers[machine, default: [:]][service], with: new)
+      if let new { latest[service] = new.addresses }
       if old?.addresses != new?.addresses {
         site.log("peer \(machine): \(service) resolves to \(new?.addresses ?? [])")
       }
@@ -62,12 +65,16 @@ final class Clients {
 
   /// Returns the reason why a request for a service can fail now; `nil` if every request reaches a serving Pod.
   ///
-  /// - Parameter mayFail: true for an endpoint whose failure does not count. It gets `nil` for the lack of any endpoint.
+  /// - Parameters:
+  ///   - hasStandby: true if clients get the latest answer while no peer gives one, as from the standby name server.
+  ///   - mayFail: true for an endpoint whose failure does not count. It gets `nil` for the lack of any endpoint.
   func failure(
     calling service: TrafficPlan.Service, among clusters: [any TrafficCluster],
+    hasStandby: Bool = false,
     mayFail: (IPAddress?) -> Bool = { _ in false }
   ) -> String? {
-    let current = answers.values.compactMap { $0[service]?.addresses }
+    var current = answers.values.compactMap { $0[service]?.addresses }
+    if hasStandby, current.isEmpty, let known = latest[service] { current = [known] }
     if current.contains(where: \.isEmpty), !mayFail(nil) { return "the name has no address" }
     let now = site.now
     let earlier = (cached[service] ?? [:]).filter { now < $0.value }
@@ -82,6 +89,21 @@ final class Clients {
           guard let reason = failure(from: node, to: backend, service, clusters) else { continue }
           return "node-\(node) sends it to \(backend), but \(reason)"
         }
+      }
+    }
+    return nil
+  }
+
+  /// Returns a remote endpoint of a ClusterIP at which a node's own access filter refuses its client.
+  func refused(_ service: TrafficPlan.Service) -> IPAddress? {
+    for (node, rules) in cluster.rules.enumerated() {
+      let client = site.clientAddress(node: node)
+      guard let filter = rules?.filter, rules?.sources.contains(client) == true else { continue }
+      let chosen = (latest[service] ?? []).flatMap { address in
+        cluster.backends(of: address, on: node).filter { $0 != address && $0.isSliceAddress }
+      }
+      for address in chosen where !filter.letsOut(client, to: address) {
+        if !filter.delays(client, to: address) { return address }
       }
     }
     return nil

@@ -65,10 +65,13 @@ final class TrafficInvariants: Observer {
     }
   }
 
-  /// 18: every request reaches a Pod that is ready or still serving.
+  /// 18: every request reaches a Pod that is ready or still serving. 37: no fault makes a filter refuse it.
   func checkRequests() {
     for (index, clients) in rehearsal.clients.enumerated() {
       clients.measureLag()
+      if let address = clients.refused(.api) {
+        violate("37: a node of c\(index + 1) refuses a call to \(address) that the rules allow")
+      }
       for service in TrafficPlan.Service.allCases
       where rehearsal.expectations.mustSucceed(service, from: index, now: now) {
         let reason = clients.failure(calling: service, among: rehearsal.clusters) { address in
