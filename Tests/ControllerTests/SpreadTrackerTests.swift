@@ -275,6 +275,14 @@ private struct SpreadWorld {
     #expect(spread.run(for: 20) == 4)
   }
 
+  @Test func aVersionThatFitsNowhereEndsOnlyOneFailedPod() throws {
+    var spread = try SpreadWorld { $0.replicas = 12 }
+    spread.own.ready = 0
+    spread.own.rollout = .init(oldPods: 4, maxUnavailable: 0)
+    spread.own.rollout?.isHeldByFailedPods = true
+    #expect(spread.run(for: 600) == 3)
+  }
+
   @Test func aBlockedRolloutBesideAFailedPodWaitsForTwoReplacements() throws {
     var spread = try SpreadWorld { $0.replicas = 12 }
     spread.own.ready = 3

@@ -33,6 +33,8 @@ struct RoomTracker: Sendable {
   private var revision: String?
   /// The count when the rollout was found blocked, and the fewest Pods that stay whatever the spread's minimum is.
   private var blocked: (replicas: Int, least: Int)?
+  /// The ready Pods when `rolloutLimit` last fell for failed ones. Unless that has helped, it does not fall again.
+  private var readyAtGivingWay: Int?
   private var shortSince: Instant?
   private var movedAt = Instant.zero
   private var completedAt: Instant?
@@ -104,7 +106,9 @@ struct RoomTracker: Sendable {
       rolloutLimit = known
     }
     // One replica fewer takes a new Pod that has no room, and lets Kubernetes end a failed one.
-    if rollout.isHeldByFailedPods, isStalled {
+    if isNew { readyAtGivingWay = nil }
+    if rollout.isHeldByFailedPods, isStalled, workload.ready > readyAtGivingWay ?? -1 {
+      readyAtGivingWay = workload.ready
       rolloutLimit = min(rolloutLimit ?? .max, workload.replicas - 1)
     }
     isSurgeFailing =
@@ -129,6 +133,6 @@ struct RoomTracker: Sendable {
 
   private mutating func lift(now: Instant) {
     if let rolloutLimit { retry = (rolloutLimit, now + Self.retryTime) }
-    (rolloutLimit, surgeLimit, blocked) = (nil, nil, nil)
+    (rolloutLimit, surgeLimit, blocked, readyAtGivingWay) = (nil, nil, nil, nil)
   }
 }
