@@ -66,6 +66,20 @@ import Testing
     #expect(offered == [second])
   }
 
+  @Test(arguments: [true, false])
+  mutating func afterANewSelectorTheOldEndpointStandsInForAWhile(isServedInTime: Bool) throws {
+    let first = try address(of: old)
+    world.local.services = World.services([new])
+    let second = try address(of: new)
+    world.report.unserved = [World.db: [second]]
+    world.publish()
+    #expect(offered == [first])
+    world.local.compared = .nothing
+    if isServedInTime { world.report.unserved = [:] } else { world.advance(.seconds(3)) }
+    world.publish()
+    #expect(offered == (isServedInTime ? [second] : []) && world.published().count == 1)
+  }
+
   /// Clients would otherwise mix it with the terminating Pods of other clusters, which may be about to exit.
   @Test mutating func aStandInIsTerminatingOnlyAfterThreeSeconds() throws {
     world.local.services = World.services([old, new])

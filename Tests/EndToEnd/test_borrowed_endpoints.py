@@ -59,6 +59,23 @@ def test_failover_finds_a_port_by_its_name_and_serves_the_nodes_network(with_sta
     assert {one["involvedObject"]["name"] for one in events} == {"older"}
 
 
+def test_a_new_selector_in_the_other_cluster_loses_no_request(with_starling, namespace, request):
+    here, there = (twins.Site(context, namespace) for context in with_starling)
+    apps = ("blue", "green", "red", "white")
+    there.apply(*(twins.server(app, app) for app in apps), service("web", app="blue"), export("web"))
+    for site in (here, there):
+        site.start_clients(twins.client("member"))
+    for app in apps:
+        there.settle(app=app)
+    calls = call(request, "new", control=(there, "member", "web"), remote=(here, "member", "web"))
+    calls.wait_for_answers(SERVICE, "blue")
+    first = len(calls.all)
+    for app in apps[1:]:
+        there.apply(service("web", app=app))
+        calls.wait_for_answers(SERVICE, app, count=30)
+    assert not calls.describe(one for one in calls.all[first:] if one.error)
+
+
 def test_a_connection_to_a_withdrawn_pod_does_not_hang(with_starling, namespace, request):
     here, there = (twins.Site(context, namespace) for context in with_starling)
     blue = twins.server("blue")

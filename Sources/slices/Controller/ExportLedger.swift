@@ -31,6 +31,8 @@ struct ExportLedger: Sendable {
     var end: Instant
     /// True once the registers no longer offer the endpoint.
     var isPublished = false
+    /// True if it left its service while it was ready, as by a new selector. It most likely still serves.
+    var wasReady = false
   }
 
   let cluster: String
@@ -175,9 +177,13 @@ struct ExportLedger: Sendable {
     var touched = compared.elements(or: Set(entries.keys).union(refusals.keys))
     for service in touched {
       (refusals[service], unplaced[service]) = (nil, nil)
-      for endpoint in entries.removeValue(forKey: service)?.endpoints ?? [] {
+      guard let entry = entries.removeValue(forKey: service) else { continue }
+      let ready = Set(
+        entry.export.endpoints.filter { $0.ready && !$0.isTerminating }.map(\.address))
+      for endpoint in entry.endpoints {
         withdrawals[endpoint.address] = Withdrawal(
-          endpoint: endpoint, end: now + Self.publicationTimeout)
+          endpoint: endpoint, end: now + Self.publicationTimeout,
+          wasReady: ready.contains(endpoint.address))
       }
     }
     // An address that is exported again, by any service, is not withdrawn.
@@ -426,7 +432,24 @@ struct ExportLedger: Sendable {
       export.endpoints[index].isTerminating = end == .distantFuture
       standInEnds[export.service] = end
     }
+    if end != .distantFuture, case let former = deselected(from: entry, view), !former.isEmpty {
+      export.endpoints = (export.endpoints + former).sorted { $0.address < $1.address }
+      standInEnds[export.service] = end
+    }
     return export
+  }
+
+  /// Returns the offered endpoints that have just left a service. No kubelet reports their end, so they stand in for
+  /// `standInTime` at most.
+  private func deselected(from entry: Entry, _ view: ClustersetView) -> [ServiceEndpoint] {
+    guard
+      let published = view.slices[entry.slice]?.service(entry.export.service)?.export(of: cluster),
+      published.ports == entry.export.ports
+    else { return [] }
+    let found = published.endpoints.filter {
+      $0.ready && $0.hostname.isEmpty && withdrawals[$0.address]?.wasReady == true
+    }
+    return Array(found.prefix(max(0, LocalServices.endpointLimit - entry.export.endpoints.count)))
   }
 }
 
