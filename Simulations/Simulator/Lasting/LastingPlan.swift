@@ -87,6 +87,7 @@ public struct LastingPlan: Sendable {
       drawSteps(&rng)
     }
     laterChanges = (0..<(1 + rng.below(2))).map { _ in change(&rng) }
+    if rng.happens(0.05) { drawLonelyRestore(&rng) }
   }
 
   public var seed: UInt64 { traffic.seed }
@@ -118,6 +119,20 @@ public struct LastingPlan: Sendable {
     }
     drawn.append(Step(at: time, action: .change(change(&rng))))
     steps = drawn.sorted { $0.at < $1.at }
+  }
+
+  /// Only the first cluster's objects still know the exports that its clients need. Chance alone seldom leads there.
+  private mutating func drawLonelyRestore(_ rng: inout SeededGenerator) {
+    let staying: TrafficPlan.Service = moving == .api ? .db : .api
+    let volume: Volume = rng.happens(0.7) ? .lost : .older
+    steps = [
+      Step(at: .seconds(20), action: .change(.rollOut(1, staying, readinessDelay: .zero))),
+      Step(at: .seconds(20), action: .change(.scale(0, staying, replicas: 0))),
+      Step(at: .seconds(50), action: .cut(0, tunnels: false)),
+      Step(
+        at: .seconds(50) + rng.duration(upTo: .seconds(25)),
+        action: .restart(0, after: .seconds(1) + rng.duration(upTo: .seconds(10)), volume)),
+    ]
   }
 
   /// Most steps are in the first cluster, so that they meet.
