@@ -436,9 +436,9 @@ MUTANTS = [
         "let givesWay = MUTANT ? ready.isEmpty : ready.isEmpty &&",
     ),
     (
-        "twins: a load balancer has a reserve", BORROWED,
-        "return sharesLoad || !input.own.isReachedFromOutside",
-        "return MUTANT || sharesLoad || !input.own.isReachedFromOutside",
+        "twins: the reserve serves beside the last Pod", BORROWED,
+        "if canDivert, !sharesLoad,",
+        "if !MUTANT, canDivert, !sharesLoad,",
     ),
     (
         "twins: nodes have no local Pods for outside clients", BORROWED,
@@ -490,5 +490,10 @@ MUTANTS = [
         "traffic: a filter that lags refuses a new endpoint", "Sources/datapath/Nodes/Documents/NodeComposer.swift",
         "out.part.access?.waiting = waiting",
         "out.part.access?.waiting = MUTANT ? [] : waiting",
+    ),
+    (
+        "twins: without a peer, borrowed endpoints stay beside the first Pod", BORROWED,
+        "if yields {",
+        "if yields, !MUTANT {",
     ),
 ]

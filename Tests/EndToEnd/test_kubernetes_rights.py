@@ -134,6 +134,27 @@ class TakenOver(unittest.TestCase):
         status, answer = self.put(who or self.peer, body)
         self.assertIn(status, (403, 422), f"{what}: {answer}")
 
+    def test_the_standby_changes_the_conditions_of_borrowed_endpoints_and_nothing_else(self):
+        standby = self.admin.acting_as("starling-names", HOME)
+        path = f"apis/discovery.k8s.io/v1/namespaces/{SHOP}/endpointslices/"
+        mark = {"starling.dev/yields-to": "serving"}
+        for name, labels in {"marked": mark, "unmarked": {},
+                             "foreign": mark | {"endpointslice.kubernetes.io/managed-by": "other"}}.items():
+            body = endpoints(name, "web")
+            body["metadata"]["labels"] |= labels
+            self.allowed(body)
+        off = {"addresses": ["10.11.0.9"], "conditions": {"ready": False}}
+        eventually(lambda: standby.call("PATCH", path + "unmarked?dryRun=All", {"endpoints": [off]}, MERGE)[0] == 422,
+                   60, "the policy", 0.2)
+        status, answer = standby.call("PATCH", path + "marked", {"endpoints": [off]}, MERGE)
+        self.assertEqual(status, 200, answer)
+        for name, patch in [("foreign", {"endpoints": [off]}), ("unmarked", {"metadata": {"labels": mark}}),
+                            ("marked", {"endpoints": [off | {"addresses": ["10.11.0.8"]}]}),
+                            ("marked", {"endpoints": [off | {"nodeName": "one"}]}), ("marked", {"endpoints": []}),
+                            ("marked", {"ports": [{"port": 81}]}),
+                            ("marked", {"metadata": {"labels": {"kubernetes.io/service-name": "other"}}})]:
+            self.refused(f"{name}: {patch}", "PATCH", path + name, patch, MERGE, who=standby)
+
     def test_a_peer_sets_counts_within_their_consent_and_nothing_else(self):
         consent = "starling.dev/spread-max"
         template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}

@@ -11,7 +11,7 @@ from lab.clusters import eventually
 from lab.isolation import wait_until_enclosed
 from lab.kube.manifests import manifest
 from lab.twin_calls import SERVICE, TWIN, WorseOff
-from lab.twins import deployed, exports, server, services
+from lab.twins import PODS, deployed, exports, server, services
 
 # The time that a peer gets to fill a free name, or kube-proxy to follow a change.
 REACTION_SECONDS = 4
@@ -133,19 +133,16 @@ def test_the_last_pod_serves_while_it_terminates(twins):
 
 @pytest.mark.slow
 def test_a_cluster_ip_loses_its_last_pod_and_gets_a_new_one(twins):
-    """An outside Pod is worse off at both changes until the peer reacts: `test_twins_outages.py` expects that."""
     twins.here.apply(*services(type="ClusterIP"))
     twins.wait_for_borrowed("terminating")
     pod, = twins.here.items("pods", "-l", "app=server")
     none = manifest("v1", "ResourceQuota", {"name": "none"}, spec={"hard": {"pods": "0"}})
-    with twins.calls(["member", "host"], ["new", "kept"]) as calls:
+    with twins.calls(PODS, ["new", "kept"]) as calls:
         with added(twins.here, none):
             twins.here.kubectl("wait", "quota/none", "--for=jsonpath={.status.hard.pods}=0")
             twins.here.kubectl("delete", "pod", pod["metadata"]["name"], "--grace-period=45", "--wait=false")
             twins.here.scale(0)
-        # The reserve goes. The endpoint of diverted UDP flows is then listed as serving, but not as terminating.
-        twins.wait_for_borrowed("terminating", False)
-        calls.wait_for_answers(SERVICE, "there", modes=["new"])
+        calls.wait_for_answers(SERVICE, "there", clients=["member", "host"], modes=["new"])
         with twins.calls(["outsider"]) as outside:
             outside.wait_for_answers(SERVICE, "here")
         twins.here.settle(0)

@@ -9,8 +9,8 @@ import pytest
 from lab.clusters import eventually
 from lab.installed import HOME
 from lab.ordinary_changes import apply_slice, read_slice
-from lab.twin_calls import SERVICE, WorseOff
-from lab.twins import Site, deployed, services
+from lab.twin_calls import SERVICE
+from lab.twins import PODS, Site, deployed, services
 from lab.workloads import GATEWAYS, PEERS, WAIT_SECONDS, Workloads
 
 pytestmark = [pytest.mark.slow, pytest.mark.destructive]
@@ -92,16 +92,17 @@ def test_the_last_pod_terminates_without_a_peer(twins):
         twins.here.settle(0)
 
 
-@pytest.mark.xfail(raises=WorseOff, reason="until a peer reacts, no diversion keeps outside Pods from the reserve")
 def test_the_last_pod_of_a_cluster_ip_terminates_without_a_peer(twins):
     twins.here.apply(*services(type="ClusterIP"))
-    twins.wait_for_borrowed("serving")
-    with stopped(PEER), twins.calls(["outsider"], ["new"]):
+    twins.wait_for_borrowed("terminating")
+    with stopped(PEER), twins.calls(PODS, ["new"]) as calls:
         twins.here.scale(0)
         twins.here.settle(0)
+        calls.wait_for_answers(SERVICE, "there", clients=["member", "host"])
+        twins.here.scale(1)
+        calls.wait_for_answers(SERVICE, "here")
 
 
-@pytest.mark.xfail(raises=WorseOff, reason="until a peer reacts, no diversion keeps outsiders from borrowed endpoints")
 def test_the_first_pod_returns_without_a_peer(twins):
     with twins.calls() as calls:
         twins.here.scale(0)

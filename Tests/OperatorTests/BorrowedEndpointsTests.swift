@@ -37,7 +37,7 @@ import Testing
   @Test mutating func otherClustersAreAReserveUntilNoOwnPodIsReady() {
     #expect(world.borrowed("web") == [] && world.borrowed("web", ready: false) == ["b", "b"])
     let reserve = world.borrowedSlices("web")
-    #expect(reserve.flatMap(\.endpoints).allSatisfy { $0.isServing == true && $0.isTerminating })
+    #expect(reserve.flatMap(\.endpoints).allSatisfy { $0.isServing == false && $0.isTerminating })
     #expect(diversions == [])
     let service = world[.services, "web", in: "a"]
 
@@ -64,7 +64,8 @@ import Testing
 
   @Test mutating func onlyPodsOfTheSliceLeaveATerminatingPod() throws {
     try terminate()
-    #expect(listed == 0 && diversions.map(\.permille) == [1000])
+    #expect(world.borrowedSlices("web").flatMap(\.endpoints).map(\.isServing) == [false, false])
+    #expect(diversions.map(\.permille) == [1000])
     world.endpoints("web", in: "a", [])
     world.settleAndRestart()
     #expect(world.borrowed("web") == ["b", "b"])
@@ -89,6 +90,7 @@ import Testing
     try terminate()
     #expect(world.borrowed("web") == ["b", "b"])
     #expect(diversions.first?.local.map(\.description) == ["192.168.0.1:8080"])
+    #expect(try world.notes("web")["RemoteEndpoints"] != nil)
   }
 
   @Test(arguments: ["LoadBalancer", "NodePort", "externalIPs", "cloud.google.com/neg-status"])

@@ -1,5 +1,6 @@
 # The standby name server. The cluster's DNS asks it when no peer answers. It has no key and no state: it reads the
-# imports that the peers have written, and denies no name.
+# imports that the peers have written, and denies no name. If no peer reacts to a Service's last or first Pod, it turns the
+# borrowed endpoints on or off.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: starling-names, namespace: starling-system}

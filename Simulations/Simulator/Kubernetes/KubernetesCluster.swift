@@ -10,6 +10,8 @@ final class KubernetesCluster: TrafficCluster {
   let server: SimulatedAPIServer
   let nodes: [SimulatedNode]
   let application: Application
+  /// Only the runs with twins have borrowed endpoints.
+  private let standby: SimulatedStandby?
   /// The latest process of each peer, keyed by machine.
   private var processes: [Int: OperatorProcess] = [:]
   /// The running gateways, keyed by replica.
@@ -23,6 +25,7 @@ final class KubernetesCluster: TrafficCluster {
     self.workloads = workloads
     self.server = server
     application = Application(site, workloads, server: server, plan: plan)
+    standby = plan.twins == nil ? nil : SimulatedStandby(server: server, site: site)
     nodes = plan.clusters[site.index].ruleDelays.enumerated().map {
       SimulatedNode(name: "node-\($0)", agentDelay: $1, server: server, site: site, workloads)
     }
@@ -90,6 +93,7 @@ final class KubernetesCluster: TrafficCluster {
   private func objectChanged(_ id: ObjectID) {
     if id.type == .services { application.countQuota() }
     for node in nodes { node.objectChanged(id) }
+    standby?.objectChanged(id)
     for replica in gateways.keys.sorted() { gateways[replica]?.objectChanged(id) }
     guard id.type == .deployments,
       let replica = (0..<2).first(where: { GatewayWorkloads.name($0) == id.key.name })

@@ -124,8 +124,9 @@ final class OperatorProcess: SimulatedPlatform {
         answer(.gatewayKeyCreated(replica: replica, site.gatewayKey(replica)))
       case .issueCertificate(let request):
         answer(.certificateIssued(request.place, ToyGatewayCodec.issue(request, now: process.now)))
-      // No component reads Events, and the clusters have no load balancers and no SignedChangesets.
-      case .recordEvents, .resolve, .submit: break
+      case .recordEvents(let requests): server.record(requests)
+      // The clusters have no load balancers and no SignedChangesets.
+      case .resolve, .submit: break
       }
     }
     return answers

@@ -15,6 +15,8 @@ final class SimulatedAPIServer {
   var onChange: (ObjectID) -> Void = { _ in }
   /// Returns the reason why an object may not be created.
   var admission: (ObjectID) -> String? = { _ in nil }
+  /// The reasons of the Events that peers have sent, keyed by the name of their object.
+  private(set) var events: [String: Set<String>] = [:]
 
   /// The part of an object that one apply owns.
   private struct Part: Hashable {
@@ -101,6 +103,15 @@ final class SimulatedAPIServer {
       store(body, at: id)
     }
     return APIResponse(status: 200, body: self[id]?.json.bytes ?? [])
+  }
+
+  func record(_ events: [APIRequest]) {
+    for body in events.compactMap(\.body) {
+      guard let event = try? JSON(parsing: body), let reason = event["reason"]?.string,
+        let name = event.at("regarding", "name")?.string
+      else { continue }
+      self.events[name, default: []].insert(reason)
+    }
   }
 
   /// Creates an object, or makes it have these members.

@@ -8,12 +8,6 @@ public enum OpenFault: String, CaseIterable, Sendable {
   case spanOutOfStep = "span-out-of-step"
   /// Without a leader or an API server, nodes keep to remote Pods that have gone from a cluster that answers.
   case staleRemoteList = "stale-remote-list"
-  /// A cluster that is heard again gets connections for its old endpoints, if no demotion lasts until its present ones arrive.
-  case staleAfterSilence = "stale-after-silence"
-  /// Clients outside the slice meet borrowed endpoints beside the first ready Pod, until the leader has reacted.
+  /// Clients outside the slice meet borrowed endpoints beside the first ready Pod, while the API server refuses all of Starling.
   case outsiderAtFirstPod = "outsider-at-first-pod"
-  /// Pods outside the slice meet the reserve beside the last, terminating Pod, until the leader has reacted.
-  case outsiderAtLastPod = "outsider-at-last-pod"
-  /// A headless name gives them the addresses of other clusters.
-  case outsiderOfHeadless = "outsider-of-headless"
 }

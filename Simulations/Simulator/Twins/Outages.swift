@@ -36,14 +36,6 @@ struct Outages {
     all.append(Outage(part: part, cluster: cluster, start: start, length: length))
   }
 
-  /// Returns true from the end of an outage's cause until the end of its recovery.
-  func isRecovering(_ part: Part, in clusters: [Int], at time: Instant) -> Bool {
-    all.contains {
-      $0.part == part && clusters.contains($0.cluster) && $0.start + $0.length <= time
-        && time < $0.end
-    }
-  }
-
   /// Returns the start of an unbroken row of outages whose effect, which lasts `lag` longer, reaches `time`.
   func start(of parts: [Part], in clusters: [Int], at time: Instant, lag: Duration) -> Instant? {
     let earliest = all.filter {

@@ -28,6 +28,8 @@ struct TwinVerdicts {
   private var servers: [IPAddress: Int] = [:]
   /// The last period in which each slice address led to a dead Pod that its kubelet called serving.
   private var unreported: [IPAddress: ClosedRange<Instant>] = [:]
+  /// The slice addresses that have led to a live Pod.
+  private var answered: Set<IPAddress> = []
   /// When each local address last belonged to a Pod that its kubelet called serving.
   private var lastServing: [IPAddress: Instant] = [:]
   private var hasReadyPod = true
@@ -56,6 +58,7 @@ struct TwinVerdicts {
     for other in rehearsal.clusters {
       for (address, target) in other.rules.flatMap({ $0?.targets ?? [:] }) {
         servers[address] = other.site.index
+        if other.workloads.answersProbe(at: target) { answered.insert(address) }
         if let pod = other.workloads.pod(at: target), pod.isServing,
           pod.hasCrashed || (pod.hasExited && isLastResort)
         {
@@ -96,6 +99,9 @@ struct TwinVerdicts {
   /// True while nodes may still use the cluster's terminating Pods, as they do for the twin.
   var isFailingOver: Bool { now < lastDeparture + Self.nodeLag }
 
+  /// The Service's clients get only its first Pod one pass of kube-proxy after the twin's do, who had none until then.
+  private var isFirstPodNew: Bool { now < lastArrival + Self.proxyLag }
+
   /// Judges a connection that another cluster answers.
   func onLeaving(by route: TwinRule.Route) -> Verdict {
     // A cluster follows the last policy that it could learn and apply.
@@ -118,18 +124,24 @@ struct TwinVerdicts {
 
   private func onLocalFailure(_ route: TwinRule.Route) -> Verdict {
     let since = outage([.peers, .apiServer, .agent]) ?? now
-    return route.isDiverted && since < (lastServing[route.address] ?? .zero) + Self.nodeLag
-      ? .open(.staleLocalList) : .violation
+    guard route.isDiverted, since < (lastServing[route.address] ?? .zero) + Self.nodeLag else {
+      return .violation
+    }
+    return route.client == .member ? .open(.staleLocalList) : ifReported("RemoteEndpoints")
   }
 
   private func onStrayOutsider(_ route: TwinRule.Route) -> Verdict {
-    if twins.kind == .headless { return .open(.outsiderOfHeadless) }
-    let lastReaction = outage([.peers, .apiServer], lag: Self.proxyLag) ?? now
-    if lastReaction < lastArrival + Self.proxyLag { return .open(.outsiderAtFirstPod) }
-    if twins.kind == .clusterIP, lastReaction < lastDeparture + Self.proxyLag {
-      return .open(.outsiderAtLastPod)
+    if twins.kind == .headless { return ifReported("RemoteMembers") }
+    if isFirstPodNew { return .allowed }
+    if let since = outage([.apiServer], lag: Self.proxyLag), since < lastArrival + Self.proxyLag {
+      return .open(.outsiderAtFirstPod)
     }
-    return isOutOfStep(route) ? .open(.spanOutOfStep) : .violation
+    return isOutOfStep(route) ? ifReported("RemoteEndpoints") : .violation
+  }
+
+  /// A Service that is meant for the slice's clients alone has to say so in an Event.
+  private func ifReported(_ reason: String) -> Verdict {
+    cluster.server.events[twins.service.rawValue]?.contains(reason) == true ? .allowed : .violation
   }
 
   private func isOutOfStep(_ route: TwinRule.Route) -> Bool {
@@ -146,25 +158,23 @@ struct TwinVerdicts {
     if let start = outage([.gateways], in: [home, remote]), now < start + Self.nodeLag {
       return .allowed
     }
-    if let period = unreported[route.address],
-      now < min(period.lowerBound + Self.probeLag, period.upperBound) + Self.nodeLag
-    {
-      return .allowed
+    if let period = unreported[route.address] {
+      // `docs/reference/health.md`: a member of a headless service counts as failing only after it has answered once.
+      let isProbed = twins.kind != .headless || answered.contains(route.address)
+      let noticed = isProbed ? period.lowerBound + Self.probeLag : .distantFuture
+      if now < min(noticed, period.upperBound) + Self.nodeLag { return .allowed }
     }
+    if !route.isDiverted, isFirstPodNew { return .allowed }
     // A cluster that cannot report its changes loses the requests for Pods that have gone.
     if outage([.apiServer, .agent, .service], in: [remote]) != nil { return .allowed }
     for start in [outage([.peers], in: [remote]), outage([.gossip], in: [home, remote])] {
       if let start, now < start + Self.demotion + Self.nodeLag { return .allowed }
     }
-    if rehearsal.outages.isRecovering(.peers, in: [remote], at: now)
-      || rehearsal.outages.isRecovering(.gossip, in: [home, remote], at: now)
-    {
-      return .open(.staleAfterSilence)
-    }
-    if isOutOfStep(route) { return .open(.spanOutOfStep) }
     // `docs/internals/nodes.md`: diversions outlive their agent by the time of their lease.
     if route.isDiverted, route.node == 0, outage([.agent]) != nil { return .allowed }
-    guard let since = outage([.peers, .apiServer]) else { return .violation }
+    guard let since = outage([.peers, .apiServer]) else {
+      return isOutOfStep(route) ? .open(.spanOutOfStep) : .violation
+    }
     // Nodes leave a silent cluster by themselves, for the Pods that the last leader has exported.
     let answering = cluster.site.tunnels.answering(from: cluster.site.name).map(\.cluster)
     let isSilent =

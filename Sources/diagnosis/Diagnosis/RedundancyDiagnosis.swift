@@ -41,7 +41,7 @@ public struct RedundancyDiagnosis: Sendable {
       out.append(
         Finding(
           .standbyDNSDown, "deployment/starling-names",
-          "it has no ready Pod, so names would fail while no peer runs",
+          "it has no ready Pod, so names would fail while no peer runs, and Services would not fail over or back",
           facts: Facts(namespace: namespace)))
     }
     if let stateCopyProblem {

@@ -527,6 +527,35 @@ kind: ValidatingAdmissionPolicyBinding
 metadata: {name: starling-peer-scale}
 spec: {policyName: starling-peer-scale, validationActions: [Deny]}
 ---
+# The standby turns endpoints on and off that a peer has listed for that purpose.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: starling-standby}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [discovery.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [endpointslices]}
+  matchConditions:
+    - {name: standby, expression: "request.userInfo.username.matches('^system:serviceaccount:[^:]+:starling-names$')"}
+  validations:
+    - expression: >-
+        oldObject.metadata.?labels[?'endpointslice.kubernetes.io/managed-by'].orValue('') == 'starling.dev'
+        && 'starling.dev/yields-to' in oldObject.metadata.labels
+        && object.endpoints.map(one, one.addresses) == oldObject.endpoints.map(one, one.addresses)
+        && object.endpoints.all(one, dyn(one).all(k, k in ['addresses', 'conditions']))
+        && object.?ports == oldObject.?ports
+        && object.metadata.?labels == oldObject.metadata.?labels
+        && object.metadata.?annotations == oldObject.metadata.?annotations
+        && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
+      message: the standby changes the conditions of borrowed endpoints and nothing else
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: starling-standby}
+spec: {policyName: starling-standby, validationActions: [Deny]}
+---
 # A feed reports for the node or the gateway that it runs at.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -133,13 +133,14 @@ metadata: {name: starling-dns, namespace: kube-system}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: starling-dns}
 subjects: [{kind: ServiceAccount, name: starling, namespace: starling-system}]
 ---
-# The standby name server (names.yaml) reads imports.
+# The standby name server (names.yaml) reads imports. The policy starling-standby limits `patch` to the conditions of
+# borrowed endpoints.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: starling-names}
 rules:
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [list, watch]}
-  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch, patch]}
   - {apiGroups: [security.openshift.io], resources: [securitycontextconstraints], resourceNames: [nonroot-v2], verbs: [use]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

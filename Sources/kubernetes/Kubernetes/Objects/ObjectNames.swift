@@ -23,6 +23,8 @@ public enum ObjectNames {
   public static let span = "starling.dev/span"
   /// The annotation that lets clients outside of the slice reach a Service's endpoints in other clusters.
   public static let frontDoor = "starling.dev/front-door"
+  /// The label of borrowed endpoints that are ready only while the Service has no own endpoint of the kind that it names.
+  public static let yieldsTo = "starling.dev/yields-to"
   /// The label of a Service that stands in for the Service of another cluster.
   public static let standIn = "starling.dev/stand-in"
   /// The prefix of a Namespace's label that forbids (`false`) or asks for (`true`) the stand-in whose name follows.

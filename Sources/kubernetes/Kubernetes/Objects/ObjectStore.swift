@@ -21,6 +21,8 @@ public struct ObjectStore: Sendable {
   /// Objects that did not fit are missing: an absent object may still exist, so nothing may be
   /// deleted for its absence.
   public private(set) var isTruncated = false
+  /// True between the pages of a list, while some objects are newer than others.
+  public var isHalfListed = false
 
   private struct Entry: Sendable {
     var object: KubernetesObject

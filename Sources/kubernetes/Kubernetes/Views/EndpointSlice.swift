@@ -18,6 +18,20 @@ extension K8s {
       return object.json.items("endpoints").map { Endpoint(json: $0, namespace: namespace) }
     }
 
+    /// The object with one bare endpoint for each set of conditions, so that its size does not follow the number of Pods.
+    var condensed: KubernetesObject {
+      var seen: Set<JSON?> = []
+      var out = object
+      let examples = object.json.items("endpoints").filter {
+        seen.insert($0["conditions"]).inserted
+      }
+      out.json["endpoints"] = .array(
+        examples.map {
+          JSON.object(["addresses": $0["addresses"], "conditions": $0["conditions"]])
+        })
+      return out
+    }
+
     /// Returns the port that belongs to the Service's port of this name. The default name is empty.
     public func port(named name: String) -> Port? {
       object.json.items("ports").first { ($0["name"]?.string ?? "") == name }.map(Port.init)
@@ -48,6 +62,8 @@ extension K8s {
       public var isServing: Bool? { json.at("conditions", "serving")?.bool }
       /// The condition `terminating`. The default is false.
       public var isTerminating: Bool { json.at("conditions", "terminating")?.bool ?? false }
+      /// True if kube-proxy falls back on it while no endpoint is ready.
+      public var isDraining: Bool { isTerminating && isServing != false }
 
       /// The Pod that `targetRef` names. A reference without a namespace means that of the slice.
       public var pod: ObjectKey? {

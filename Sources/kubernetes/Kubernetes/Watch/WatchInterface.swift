@@ -14,6 +14,8 @@ public struct WatchConfiguration: Hashable, Sendable {
   /// Paths of members that are read here; all else is dropped, and changes of it are not
   /// changes. Empty: objects are kept whole.
   public var keeps: [[String]] = []
+  /// With `keeps`: EndpointSlices without this label are kept as `K8s.EndpointSlice.condensed`.
+  public var condensesEndpointsWithout: String?
   /// Objects a page.
   public var pageSize = 500
   /// How long the server is asked to keep a watch open; drawn from the range, so that the watches of
@@ -32,6 +34,14 @@ public struct WatchConfiguration: Hashable, Sendable {
 
   public init(_ type: ResourceType) {
     self.type = type
+  }
+
+  /// Returns what the watch keeps of an object.
+  public func reduce(_ object: KubernetesObject) -> KubernetesObject {
+    guard !keeps.isEmpty else { return object }
+    let kept = object.keeping(keeps)
+    guard let label = condensesEndpointsWithout, object.labels[label] == nil else { return kept }
+    return K8s.EndpointSlice(kept).condensed
   }
 }
 

@@ -242,6 +242,7 @@ public struct WatchMachine: Sendable {
       if put(object, bytes: size, &effects) { changed.insert(object.key) }
     }
     let token = page.at("metadata", "continue")?.string ?? ""
+    store.isHalfListed = !token.isEmpty
     if token.isEmpty {
       let isComplete = listed.allSatisfy { store[$0] != nil }
       changed.formUnion(store.keepOnly(listed, isComplete: isComplete))
@@ -268,7 +269,7 @@ public struct WatchMachine: Sendable {
     _ object: KubernetesObject, bytes: Int, _ effects: inout [Effect]
   ) -> Bool {
     let wasTruncated = store.isTruncated
-    let kept = configuration.keeps.isEmpty ? object : object.keeping(configuration.keeps)
+    let kept = configuration.reduce(object)
     let size = configuration.keeps.isEmpty ? bytes : kept.json.bytes.count
     let isChanged = store.put(kept, bytes: size)
     if store.isTruncated, !wasTruncated { effects.append(.event(.truncated)) }

@@ -30,22 +30,10 @@ struct BorrowedEndpoints {
     var isDeparting = false
   }
 
-  /// How an endpoint appears in the EndpointSlices.
-  private enum Listing: Comparable {
-    /// Only its object exists, which shows that another cluster could take over.
-    case withheld
-    /// kube-proxy never chooses it, and keeps its UDP flows. It ends each flow whose endpoint is not listed as serving
-    /// (kubernetes/kubernetes, `CleanStaleEntries` in `pkg/proxy/conntrack/cleanup.go`).
-    case held
-    /// kube-proxy uses it, together with terminating Pods, once the Service has no ready endpoint.
-    case reserve
-    case ready
-  }
-
   /// An endpoint of another cluster, or a gateway.
   private struct Backend {
     var address: IPAddress
-    var listing: Listing
+    var listing: BorrowedListing
     var hostname: String?
     /// The numbers to dial, keyed by the index of the Service's port.
     var ports: [Int: UInt16] = [:]
@@ -89,6 +77,9 @@ struct BorrowedEndpoints {
       planHeadless()
     } else if input.own.internalTrafficPolicy != "Local" {
       for index in ports.indices { planPort(index) }
+      if sharesLoad, !isRouted, !hasDoor, !backends.isEmpty {
+        statements.insert(OutsideClients.sharedLoad(of: input.own))
+      }
     } else {
       decision.isNodeLocal = true
     }
@@ -112,7 +103,7 @@ struct BorrowedEndpoints {
       guard let address = item.address, out[address]?.ready != true else { continue }
       out[address] = ServiceEndpoint(
         address: address, hostname: item.hostname ?? "", ready: item.isReady,
-        isTerminating: !item.isReady && item.isTerminating && item.isServing != false)
+        isTerminating: !item.isReady && item.isDraining)
     }
     if !out.values.contains(where: \.ready) {
       for (address, endpoint) in out where endpoint.isTerminating { out[address]?.ready = true }
@@ -230,21 +221,38 @@ struct BorrowedEndpoints {
     return sharesLoad || !input.own.isReachedFromOutside
   }
 
+  /// A reserve that serves would share all clients with the last, terminating Pod. Where diversions lead the slice's clients
+  /// away from that Pod, the others keep it. A cluster with older manifests has no `ReserveKeeper`.
+  private func reserve(hasReadyPod: Bool) -> BorrowedListing {
+    guard allowsReserve else { return .withheld }
+    if canDivert, !sharesLoad, input.hasCurrentNodes { return .dormant }
+    return hasReadyPod ? .serving : .withheld
+  }
+
+  /// A Pod exits before its kubelet reports that, so the slice's clients have to leave it while it terminates.
+  private var precedence: ReserveKeeper.Precedence {
+    canDivert || input.own.isReachedFromOutside ? .serving : .ready
+  }
+
+  /// True if a `ReserveKeeper` may switch the endpoints: none is ready beside an own Pod, and some client cannot use them.
+  private var yields: Bool {
+    !input.own.isHeadless
+      && (!sharesLoad || (!isRouted && !hasDoor && !ownEndpoints.contains(where: \.ready)))
+  }
+
   private mutating func planPort(_ index: Int) {
     let port = ports[index]
     let exports = remote.compactMap { Self.match(port, in: $0).map($0.forClients(of:)) }
     if exports.isEmpty { unmatched.append("\(port.number ?? 0)/\(port.transport)") }
     guard !exports.isEmpty || affinitySeconds != nil else { return }
     let ready = ownTargets(index, where: \.isReady)
-    let own =
-      ready.isEmpty ? ownTargets(index) { $0.isTerminating && $0.isServing != false } : ready
+    let own = ready.isEmpty ? ownTargets(index, where: \.isDraining) : ready
     let current = selection(among: exports, own: ownEndpoints)
     if !exports.isEmpty, decision.selection == nil { decision.selection = current }
     let selected = targets(of: current, among: exports, port)
-    // A Pod exits before its kubelet reports that, so the slice's clients have to leave it while it terminates.
-    let givesWay = ready.isEmpty && !canDivert && !input.own.isReachedFromOutside
+    let givesWay = ready.isEmpty && precedence == .ready
     let isListed = own.isEmpty || sharesLoad || givesWay
-    let spare: Listing = !ready.isEmpty && allowsReserve ? .reserve : .withheld
+    let spare = reserve(hasReadyPod: !ready.isEmpty)
     for target in selected { add(target, index, as: isListed ? .ready : spare) }
     var replacements: [IPEndpoint] = []
     if !own.isEmpty {
@@ -346,7 +354,7 @@ struct BorrowedEndpoints {
     }
   }
 
-  private mutating func add(_ target: IPEndpoint, _ index: Int, as listing: Listing) {
+  private mutating func add(_ target: IPEndpoint, _ index: Int, as listing: BorrowedListing) {
     let new = Backend(address: target.address, listing: listing)
     var backend = backends[target.address] ?? new
     // An endpoint has one condition for all of its ports.
@@ -392,7 +400,7 @@ struct BorrowedEndpoints {
         backends[endpoint.address] = backend
       }
     }
-    if !backends.isEmpty, !sharesLoad, ownEndpoints.contains(where: \.ready) {
+    if !backends.isEmpty, !sharesLoad, !isStandIn {
       statements.insert(OutsideClients.remoteMembers(of: input.own))
     }
   }
@@ -413,7 +421,8 @@ struct BorrowedEndpoints {
       return ($0.address.family == .v4 ? "4-" : "6-")
         + String(StableHash.of(ports.joined(separator: ",")), radix: 36)
     }
-    let labels = labels.merging([ObjectNames.serviceName: name.name]) { $1 }
+    var labels = labels.merging([ObjectNames.serviceName: name.name]) { $1 }
+    if yields { labels[ObjectNames.yieldsTo] = precedence.rawValue }
     return kinds.sorted { $0.key < $1.key }.flatMap { kind, backends in
       let entries = backends[0].ports.sorted { $0.key < $1.key }.map { index, number in
         JSON.object([
@@ -435,16 +444,9 @@ struct BorrowedEndpoints {
     }
   }
 
-  /// kube-proxy falls back on endpoints that are serving and terminating (kubernetes/kubernetes, `CategorizeEndpoints` in
-  /// `pkg/proxy/topology.go`). A failover to the reserve therefore needs no peer.
   private static func json(_ backend: Backend) -> JSON {
     .object([
-      "addresses": [.string("\(backend.address)")],
-      "conditions": .object([
-        "ready": .bool(backend.listing == .ready), "serving": true,
-        // Envoy Gateway ignores `ready` if both others are set (`getIREndpointsFromEndpointSlice`).
-        "terminating": backend.listing == .held ? nil : .bool(backend.listing == .reserve),
-      ]),
+      "addresses": [.string("\(backend.address)")], "conditions": backend.listing.conditions,
       "hostname": backend.hostname.map { .string($0) },
     ])
   }

@@ -2,9 +2,10 @@ internal import Base
 internal import Kubernetes
 internal import NodeObjects
 
-/// Finds the requests that must not wait: until they are sent, clients call an endpoint that may be dead.
+/// Finds the requests that must not wait: until they are sent, clients call an endpoint that may be dead, or find none.
 enum EndpointRemoval {
-  /// Returns true if the requests for one service take an endpoint that is ready, or serves, out of its EndpointSlices.
+  /// Returns true if the requests for one service take an endpoint that is ready, or serves, out of its EndpointSlices,
+  /// or make its reserve ready.
   static func isAmong(
     _ actions: [ObjectDiffer.Action], for desired: [DesiredObject], _ objects: ClusterObjects
   ) -> Bool {
@@ -14,7 +15,10 @@ enum EndpointRemoval {
       }
       let old = addresses(in: written)
       let new = addresses(in: desired.first { $0.id == action.id }?.object)
-      return !old.ready.isSubset(of: new.ready) || !old.serving.isSubset(of: new.serving)
+      let failsOver =
+        old.ready.isEmpty && !new.ready.isEmpty && written.labels[ObjectNames.yieldsTo] != nil
+      return failsOver || !old.ready.isSubset(of: new.ready)
+        || !old.serving.isSubset(of: new.serving)
     }
   }
 

@@ -26,6 +26,15 @@ enum OutsideClients {
       service.object, .services, isWarning: true, reason: "FrontDoorLimited", note: note)
   }
 
+  static func sharedLoad(of service: K8s.Service) -> EventRecorder.Statement {
+    EventRecorder.Statement(
+      service.object, .services, reason: "RemoteEndpoints",
+      note:
+        "with \(ObjectNames.span)=true, any client can get an endpoint in another cluster, which only Pods of the "
+        + "slice reach. If the Service has other clients, export it without the annotation, or give it a front door"
+    )
+  }
+
   static func remoteMembers(of service: K8s.Service) -> EventRecorder.Statement {
     EventRecorder.Statement(
       service.object, .services, reason: "RemoteMembers",

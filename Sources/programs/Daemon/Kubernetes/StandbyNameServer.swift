@@ -13,7 +13,7 @@ internal import Slices
 internal import Synchronization
 
 /// Answers the names of imported services from the cluster's objects, for when no peer does.
-/// It has no key and no state, writes nothing, and denies no name.
+/// It has no key and no state, and denies no name. `StandbyFailover` runs beside it.
 package enum StandbyNameServer {
   /// Changes that come closer together than this make one table.
   private static let rest: Duration = .milliseconds(100)
@@ -46,6 +46,7 @@ package enum StandbyNameServer {
     let dns = DNSServer(
       on: MultiThreadedEventLoopGroup.singleton.next(), registry: MetricsRegistry(),
       setting: "--port", logger: logger)
+    async let failover: Void = StandbyFailover.run(transport, logger: logger)
     var reader = ImportReader()
     var last: (services: InheritedServices, table: NamingTable)?
     for await _ in wakeUps {
@@ -64,6 +65,7 @@ package enum StandbyNameServer {
       last = (services, table)
       try? await Task.sleep(for: min(max(rest, work * restPerWork), .seconds(5)))
     }
+    await failover
     await dns.stop()
     await watch.stop()
     await transport.shutdown()

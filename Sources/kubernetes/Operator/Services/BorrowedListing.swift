@@ -1,0 +1,24 @@
+internal import Base
+
+/// How a borrowed endpoint appears in the EndpointSlices. The sources are in kubernetes/kubernetes, `pkg/proxy`.
+enum BorrowedListing: Comparable {
+  /// Only its object exists, which shows that another cluster could take over.
+  case withheld
+  /// kube-proxy ignores it. `ReserveKeeper` can make it ready without a peer.
+  case dormant
+  /// kube-proxy never chooses it, and keeps its UDP flows. It ends each flow whose endpoint is not listed as serving
+  /// (`CleanStaleEntries` in `conntrack/cleanup.go`).
+  case held
+  /// kube-proxy uses it, together with terminating Pods, once the Service has no ready endpoint (`CategorizeEndpoints` in
+  /// `topology.go`).
+  case serving
+  case ready
+
+  var conditions: JSON {
+    .object([
+      "ready": .bool(self == .ready), "serving": .bool(self > .dormant),
+      // Envoy Gateway ignores `ready` if both others are set (`getIREndpointsFromEndpointSlice`).
+      "terminating": self == .held ? nil : .bool(self != .ready),
+    ])
+  }
+}
