@@ -96,6 +96,19 @@ import Testing
     #expect(world.published().filter(\.ready).map(\.isTerminating) == [true])
   }
 
+  @Test mutating func aLastResortStaysOneWhenTheFirstPodReturns() throws {
+    world.local.services?.services[0].endpoints[0].isTerminating = true
+    world.publish()
+    world.local.services = World.services([old, new])
+    world.local.services?.services[0].endpoints[0].ready = false
+    world.local.services?.services[0].endpoints[0].isTerminating = true
+    world.local.services?.services[0].endpoints[0].isStillServing = true
+    let second = try address(of: new)
+    world.report.unserved = [World.db: [second]]
+    world.publish()
+    #expect(world.published().filter(\.ready).map(\.isTerminating) == [true])
+  }
+
   /// Kubelets report late that a Pod has ended, so the Pod of an earlier rollout may be dead already.
   @Test mutating func anEndpointThatIsNoLongerOfferedDoesNotStandIn() throws {
     let newest = "192.168.9.3"

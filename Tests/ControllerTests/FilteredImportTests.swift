@@ -34,6 +34,15 @@ import Testing
     #expect(released == exported && exported != before)
   }
 
+  @Test mutating func anOldAddressComesBeforeTerminatingPodsIfNoClusterHasAReadyOne() {
+    setMode("Enforce")
+    world.export([], from: "c")
+    world.pass()
+    world.export(["192.168.0.2"], from: "b")
+    let service = world.pass().plan?.viewOfClients.slices["blue"]?.service(World.db)
+    #expect(service?.export(of: "b")?.endpoints.map(\.isTerminating) == [false])
+  }
+
   @Test mutating func eachAddressWaitsItsOwnTime() throws {
     func given(after pause: Duration) -> Int? {
       let view = world.pass(after: pause).plan?.viewOfClients

@@ -427,12 +427,18 @@ struct ExportLedger: Sendable {
     // A rollout stops the last old Pod as soon as the new one is ready. The old Pod serves until the new one can.
     // A Pod that was withdrawn earlier does not return: it may be dead before its kubelet reports that.
     let standIns = entry.stillServing.intersection(offered)
+    // Neither does one that was a last resort already get more clients.
+    let published = view.slices[entry.slice]?.service(export.service)?.export(of: cluster)
+    let lastResorts = Set((published?.endpoints ?? []).filter(\.isTerminating).map(\.address))
     for index in export.endpoints.indices where standIns.contains(export.endpoints[index].address) {
       export.endpoints[index].ready = true
-      export.endpoints[index].isTerminating = end == .distantFuture
+      export.endpoints[index].isTerminating =
+        end == .distantFuture || lastResorts.contains(export.endpoints[index].address)
       standInEnds[export.service] = end
     }
-    if end != .distantFuture, case let former = deselected(from: entry, view), !former.isEmpty {
+    if end != .distantFuture, case let former = deselected(from: entry, among: published),
+      !former.isEmpty
+    {
       export.endpoints = (export.endpoints + former).sorted { $0.address < $1.address }
       standInEnds[export.service] = end
     }
@@ -441,11 +447,8 @@ struct ExportLedger: Sendable {
 
   /// Returns the offered endpoints that have just left a service. No kubelet reports their end, so they stand in for
   /// `standInTime` at most.
-  private func deselected(from entry: Entry, _ view: ClustersetView) -> [ServiceEndpoint] {
-    guard
-      let published = view.slices[entry.slice]?.service(entry.export.service)?.export(of: cluster),
-      published.ports == entry.export.ports
-    else { return [] }
+  private func deselected(from entry: Entry, among published: ServiceExport?) -> [ServiceEndpoint] {
+    guard let published, published.ports == entry.export.ports else { return [] }
     let found = published.endpoints.filter {
       $0.ready && $0.hostname.isEmpty && withdrawals[$0.address]?.wasReady == true
     }

@@ -70,7 +70,9 @@ struct FilteredImports: Sendable {
         let previous = exchange(&services[service], with: current.isEmpty ? nil : current) ?? []
         let old = holds[slice.name]?[service]
         var hold = old ?? HeldImport(previous)
-        hold.update(from: previous, to: current, release: waits ? now + delay : now, now: now)
+        hold.update(
+          from: previous, to: current, own: slice.service(service)?.export(of: cluster),
+          release: waits ? now + delay : now, now: now)
         let new = hold.deadline == nil ? nil : hold
         holds[slice.name, default: [:]][service] = new
         if old?.exports != new?.exports { changed.insert(service) }

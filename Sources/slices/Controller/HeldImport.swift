@@ -4,7 +4,8 @@ internal import Slices
 /// The exports of one service as clients may have them, while access filters are still learning some of its addresses.
 ///
 /// Only new addresses wait. An endpoint that goes is gone at once, unless that leaves its export with new ones alone. It then
-/// stays as a terminating endpoint, which gets connections only if no cluster has a better one.
+/// stays, and gets connections if no cluster has a ready endpoint. It comes before the terminating Pods of other clusters,
+/// which may be about to exit.
 struct HeldImport: Sendable {
   private(set) var exports: [ServiceExport]
   /// The time at which clients get each new address.
@@ -18,9 +19,12 @@ struct HeldImport: Sendable {
   /// The time of the next release; `nil` if no address waits.
   var deadline: Instant? { releases.values.min() }
 
-  /// - Parameter release: the time for the addresses that are new in `current`.
+  /// - Parameters:
+  ///   - own: this cluster's export.
+  ///   - release: the time for the addresses that are new in `current`.
   mutating func update(
-    from previous: [ServiceExport], to current: [ServiceExport], release: Instant, now: Instant
+    from previous: [ServiceExport], to current: [ServiceExport], own: ServiceExport?,
+    release: Instant, now: Instant
   ) {
     guard now < release || !releases.isEmpty else { return }
     let known = Set(previous.flatMap(\.endpoints).map(\.address))
@@ -30,6 +34,9 @@ struct HeldImport: Sendable {
       if now < time { releases[address] = time }
     }
     let given = exchange(&exports, with: [])
+    let hasBetter = (current.flatMap(\.endpoints) + (own?.endpoints ?? [])).contains {
+      $0.ready && !$0.isTerminating && releases[$0.address] == nil
+    }
     for var export in current {
       let first = export.endpoints.filter(\.ready).compactMap { releases[$0.address] }.min()
       export.endpoints.removeAll { releases[$0.address] != nil }
@@ -37,7 +44,8 @@ struct HeldImport: Sendable {
         !export.endpoints.contains(where: \.ready)
       {
         standInEnds[export.cluster] = end
-        export.keep(given.first { $0.cluster == export.cluster }?.endpoints ?? [])
+        export.keep(
+          given.first { $0.cluster == export.cluster }?.endpoints ?? [], asTerminating: hasBetter)
       }
       exports.append(export)
     }
@@ -45,10 +53,10 @@ struct HeldImport: Sendable {
 }
 
 extension ServiceExport {
-  /// Lists the ready ones of these endpoints as terminating.
-  fileprivate mutating func keep(_ former: [ServiceEndpoint]) {
+  /// Lists the ready ones of these endpoints.
+  fileprivate mutating func keep(_ former: [ServiceEndpoint], asTerminating: Bool) {
     var kept = former.filter(\.ready)
-    for index in kept.indices { kept[index].isTerminating = true }
+    for index in kept.indices where asTerminating { kept[index].isTerminating = true }
     let addresses = Set(kept.map(\.address))
     endpoints = (endpoints.filter { !addresses.contains($0.address) } + kept)
       .sorted { $0.address < $1.address }
