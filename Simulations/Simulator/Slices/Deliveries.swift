@@ -20,12 +20,15 @@ struct Deliveries {
   }
 
   /// A stream with losses can deliver long after its sender has stopped or paused. That ends no silence, and neither does a
-  /// sender that cannot be asked. On a link with losses, only an ack shows that it can.
+  /// sender that cannot be asked. On a link with losses, only an ack shows that it can. The silence of a peer that
+  /// leaves begins with its notice.
   mutating func note(_ input: Peer.Input, _ simulation: Simulation) {
     let now = simulation.now
     guard case .received(let sender, let messages) = input, let index = simulation.indices[sender],
       simulation.machines[index].isUp, simulation.machines[index].pausedUntil <= now,
-      !simulation.network.isCut(machine, index)
+      !simulation.network.isCut(machine, index),
+      simulation.machines[machine].process?.look({ $0.membership.state(of: sender) == .left })
+        != true
     else { return }
     let isAck = messages.contains { if case .membership(.ack) = $0 { true } else { false } }
     guard

@@ -157,13 +157,14 @@ public final class SliceInvariants: Observer {
       simulation)
   }
 
-  /// 14: a cluster deletes an export only if it knows that the service is gone.
+  /// 14: a member deletes an export only if it knows that the service is gone. A former one takes back its open writes.
   private func checkWithdrawals(
     _ writes: [LocalRegister], _ index: Int, _ simulation: Simulation
   ) {
     for write in writes where write.value == nil {
       guard case .export(let slice, _, let service) = SlicePath(write.path),
         service.name == slice,
+        agents[index].view.slices[slice]?.isActive(agents[index].cluster) == true,
         feeds[index].endpoints(ObjectKey(namespace: service.namespace, name: service.name)) != 0
       else { continue }
       invariants.violate(

@@ -28,7 +28,7 @@ struct TwinVerdicts {
   private var servers: [IPAddress: Int] = [:]
   /// The last period in which each slice address led to a dead Pod that its kubelet called serving.
   private var unreported: [IPAddress: ClosedRange<Instant>] = [:]
-  /// The slice addresses that have led to a live Pod.
+  /// The slice addresses that have led to a live Pod since nodes last began to serve them.
   private var answered: Set<IPAddress> = []
   /// When each local address last belonged to a Pod that its kubelet called serving.
   private var lastServing: [IPAddress: Instant] = [:]
@@ -55,10 +55,13 @@ struct TwinVerdicts {
   mutating func observe() {
     // A terminating Pod may get new connections only while no cluster has a ready one.
     let isLastResort = !rehearsal.clusters.contains { $0.workloads.offers(twins.service) }
+    let earlier = exchange(&answered, with: [])
     for other in rehearsal.clusters {
       for (address, target) in other.rules.flatMap({ $0?.targets ?? [:] }) {
         servers[address] = other.site.index
-        if other.workloads.answersProbe(at: target) { answered.insert(address) }
+        if earlier.contains(address) || other.workloads.answersProbe(at: target) {
+          answered.insert(address)
+        }
         if let pod = other.workloads.pod(at: target), pod.isServing,
           pod.hasCrashed || (pod.hasExited && isLastResort)
         {
