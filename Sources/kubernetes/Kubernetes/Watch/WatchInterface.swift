@@ -14,7 +14,7 @@ public struct WatchConfiguration: Hashable, Sendable {
   /// Paths of members that are read here; all else is dropped, and changes of it are not
   /// changes. Empty: objects are kept whole.
   public var keeps: [[String]] = []
-  /// With `keeps`: EndpointSlices without this label are kept as `K8s.EndpointSlice.condensed`.
+  /// EndpointSlices without this label are kept as `K8s.EndpointSlice.condensed`, unless `keeps` is empty.
   public var condensesEndpointsWithout: String?
   /// Objects a page.
   public var pageSize = 500
