@@ -436,11 +436,12 @@ struct ExportLedger: Sendable {
         end == .distantFuture || lastResorts.contains(export.endpoints[index].address)
       standInEnds[export.service] = end
     }
-    if end != .distantFuture, case let former = deselected(from: entry, among: published),
+    if case let former = deselected(from: entry, among: published),
       !former.isEmpty
     {
-      export.endpoints = (export.endpoints + former).sorted { $0.address < $1.address }
       standInEnds[export.service] = end
+      guard end != .distantFuture else { return export }
+      export.endpoints = (export.endpoints + former).sorted { $0.address < $1.address }
     }
     return export
   }

@@ -35,7 +35,7 @@ struct HeldImport: Sendable {
     }
     let given = exchange(&exports, with: [])
     let hasBetter = (current.flatMap(\.endpoints) + (own?.endpoints ?? [])).contains {
-      $0.ready && !$0.isTerminating && releases[$0.address] == nil
+      $0.ready && !$0.isTerminating && $0.health != .failing && releases[$0.address] == nil
     }
     for var export in current {
       let first = export.endpoints.filter(\.ready).compactMap { releases[$0.address] }.min()
@@ -53,10 +53,13 @@ struct HeldImport: Sendable {
 }
 
 extension ServiceExport {
-  /// Lists the ready ones of these endpoints.
+  /// Lists the ready ones of these endpoints in an export without any. One that has failed counts as terminating.
   fileprivate mutating func keep(_ former: [ServiceEndpoint], asTerminating: Bool) {
     var kept = former.filter(\.ready)
-    for index in kept.indices where asTerminating { kept[index].isTerminating = true }
+    let failed = Set(endpoints.filter { !$0.isTerminating }.map(\.address))
+    for index in kept.indices where asTerminating || failed.contains(kept[index].address) {
+      kept[index].isTerminating = true
+    }
     let addresses = Set(kept.map(\.address))
     endpoints = (endpoints.filter { !addresses.contains($0.address) } + kept)
       .sorted { $0.address < $1.address }
