@@ -102,7 +102,7 @@ struct TwinVerdicts {
   /// True while nodes may still use the cluster's terminating Pods, as they do for the twin.
   var isFailingOver: Bool { now < lastDeparture + Self.nodeLag }
 
-  /// The Service's clients get only its first Pod one pass of kube-proxy after the twin's do, who had none until then.
+  /// The Service's clients get only its first Pod one pass of kube-proxy after the twin's do.
   private var isFirstPodNew: Bool { now < lastArrival + Self.proxyLag }
 
   /// Judges a connection that another cluster answers.
@@ -130,7 +130,7 @@ struct TwinVerdicts {
     guard route.isDiverted, since < (lastServing[route.address] ?? .zero) + Self.nodeLag else {
       return .violation
     }
-    return route.client == .member ? .open(.staleLocalList) : ifReported("RemoteEndpoints")
+    return .open(.staleLocalList)
   }
 
   private func onStrayOutsider(_ route: TwinRule.Route) -> Verdict {
@@ -139,7 +139,7 @@ struct TwinVerdicts {
     if let since = outage([.apiServer], lag: Self.proxyLag), since < lastArrival + Self.proxyLag {
       return .open(.outsiderAtFirstPod)
     }
-    return isOutOfStep(route) ? ifReported("RemoteEndpoints") : .violation
+    return isOutOfStep(route) ? .open(.spanOutOfStep) : .violation
   }
 
   /// A Service that is meant for the slice's clients alone has to say so in an Event.
