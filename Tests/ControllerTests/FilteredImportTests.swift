@@ -56,6 +56,20 @@ import Testing
     #expect([first] + [2, 1, 1, 1].map { given(after: .seconds($0)) } == [1, 1, 2, 2, 3])
   }
 
+  @Test(arguments: [(0, 3), (6, 9), (60, 20)])
+  mutating func anAddressWaitsLongerWhileNoLeaderWritesIt(for seconds: Int, wait: Int) {
+    setMode("Enforce")
+    world.pass()
+    world.export(["192.168.0.1", "192.168.0.2"], from: "b")
+    var waited = 0
+    while waited < 30 {
+      world.report.unfiltered = waited < seconds ? exported : []
+      if world.pass(after: .seconds(1)).plan?.heldImports == [:] { break }
+      waited += 1
+    }
+    #expect(waited == wait)
+  }
+
   @Test mutating func aNewFilterHasTheAddressesThatWereJustWithdrawn() {
     world.pass()
     let old = world.published(by: "b").map(\.address)

@@ -298,6 +298,7 @@ public struct Operator: Sendable {
       plan.view, objects, changed: changed, isViewChanged: plan.observation.hasSliceChanges,
       services: services)
     let tables = nodes.tableActions
+    report.unfiltered = tables.newRemotes
     var dataPath = tables.removals + tables.others + networks
     sliceRollout.update(
       objects, isViewChanged: plan.observation.hasSliceChanges, isWritten: dataPath.isEmpty)

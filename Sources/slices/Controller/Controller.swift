@@ -311,6 +311,7 @@ public struct Controller: Sendable {
   ) {
     if let delay = report.recheckAfter { schedule.request(at: now.instant + delay) }
     schedule.request(at: report.nextRenewal, now: now)
+    imports.unfiltered = report.unfiltered
     addressUse = exports.addressUse(view) + report.addressUse
     let table = nameTable(pass.local, pass.peer, pass.observation)
     // Inherited objects show services that an old state lacks. A removed peer's state only gets older.

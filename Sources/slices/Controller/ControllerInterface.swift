@@ -157,6 +157,8 @@ public struct ClusterPlan: Sendable {
 public struct DataPathReport: Hashable, Sendable {
   /// The slice addresses of planned endpoints that no node serves yet.
   public var unserved: [ServiceName: Set<IPAddress>] = [:]
+  /// The addresses of other clusters that are not on their way to the access filters yet, as while no peer leads.
+  public var unfiltered: Set<IPAddress> = []
   /// The platform's measurements, keyed by service, then by slice address. It passes `.changed` when that changes.
   public var probes: [ServiceName: [IPAddress: EndpointProbes]] = [:]
   /// The reasons why the platform cannot serve slices, keyed by slice.

@@ -13,7 +13,12 @@ struct FilteredImports: Sendable {
     var end: Instant
   }
 
+  /// The part of the wait that is meant for the platform's writes. The rest is for the nodes.
+  private static let writingTime: Duration = .milliseconds(500)
+
   let cluster: String
+  /// See `DataPathReport.unfiltered`, of the last pass.
+  var unfiltered: Set<IPAddress> = []
   /// The services whose `held` or `withdrawn` endpoints changed in the last update.
   private(set) var changed: Set<ServiceName> = []
   /// The exports of other clusters at the last update, keyed by slice.
@@ -62,6 +67,9 @@ struct FilteredImports: Sendable {
       enforcedUntil[slice.name] = until
       let waits = known[slice.name] != nil && now < until && delay > .zero
       var services = known.removeValue(forKey: slice.name) ?? [:]
+      for service in unfiltered.isEmpty ? [] : Array(holds[slice.name, default: [:]].keys) {
+        holds[slice.name]?[service]?.postpone(unfiltered, to: now + (delay - Self.writingTime))
+      }
       let due = holds[slice.name, default: [:]].filter { $0.value.deadline ?? now <= now }.keys
       let examined = observation.changedServices(of: slice.name)
         .elements(or: Set(services.keys).union(slice.services.map(\.service)))

@@ -10,6 +10,8 @@ struct HeldImport: Sendable {
   private(set) var exports: [ServiceExport]
   /// The time at which clients get each new address.
   private var releases: [IPAddress: Instant] = [:]
+  /// The time at which each of them came.
+  private var arrivals: [IPAddress: Instant] = [:]
   /// The time until which the former endpoints of each cluster may stay.
   private var standInEnds: [String: Instant] = [:]
 
@@ -18,6 +20,20 @@ struct HeldImport: Sendable {
 
   /// The time of the next release; `nil` if no address waits.
   var deadline: Instant? { releases.values.min() }
+
+  /// The longest wait. It covers the expiry of a Lease; after that, this peer may just not see the leader's writes.
+  private static let patience: Duration = .seconds(20)
+
+  /// Lets those of the addresses that still wait do so for longer.
+  mutating func postpone(_ addresses: Set<IPAddress>, to time: Instant) {
+    var moved: [Instant: Instant] = [:]
+    for (address, arrival) in arrivals where addresses.contains(address) {
+      guard let old = releases[address] else { continue }
+      let new = max(old, min(time, arrival + Self.patience))
+      (releases[address], moved[old]) = (new, max(new, moved[old] ?? new))
+    }
+    standInEnds = standInEnds.mapValues { moved[$0] ?? $0 }
+  }
 
   /// - Parameters:
   ///   - own: this cluster's export.
@@ -33,6 +49,7 @@ struct HeldImport: Sendable {
       let time = known.contains(address) ? earlier[address] ?? now : release
       if now < time { releases[address] = time }
     }
+    arrivals = releases.keys.reduce(into: [:]) { [arrivals] in $0[$1] = arrivals[$1] ?? now }
     let given = exchange(&exports, with: [])
     let hasBetter = (current.flatMap(\.endpoints) + (own?.endpoints ?? [])).contains {
       $0.ready && !$0.isTerminating && $0.health != .failing && releases[$0.address] == nil

@@ -39,6 +39,10 @@ enum TableEntry: Hashable, Sendable {
     }
   }
 
+  fileprivate var remoteAddress: IPAddress? {
+    if case .remote(let remote) = self { remote.address } else { nil }
+  }
+
   fileprivate var endpoints: [IPEndpoint] {
     guard case .diversion(let diversion) = self else { return [] }
     return diversion.targets + diversion.local + diversion.sessions.spares
@@ -92,6 +96,8 @@ struct ShardPlanner: Sendable {
   /// The buckets that have lost an endpoint since they were last as wanted.
   private var urgent: Set<Int> = []
   private var actions: [Int: [ObjectDiffer.Action]] = [:]
+  /// The remote addresses that the written shard lacks, for each bucket with `actions`.
+  private(set) var newRemotes: [Int: Set<IPAddress>] = [:]
 
   init(slice: String) { self.slice = slice }
 
@@ -156,7 +162,9 @@ struct ShardPlanner: Sendable {
     (written, split) = (numbers, NodeTables.ancestors(of: numbers))
     let leaves = Set([1] + split.flatMap { [2 * $0, 2 * $0 + 1] }).subtracting(split)
     let gone = buckets.filter { !leaves.contains($0.key) }
-    for number in gone.keys { (buckets[number], actions[number]) = (nil, nil) }
+    for number in gone.keys {
+      (buckets[number], actions[number], newRemotes[number]) = (nil, nil, nil)
+    }
     for number in leaves where buckets[number] == nil {
       buckets[number] = [:]
       dirty.insert(number)
@@ -178,6 +186,9 @@ struct ShardPlanner: Sendable {
       let found = ObjectDiffer.actions(
         shards(number, bucket, keeping: kept), observed: objects, managed: [])
       actions[number] = found.isEmpty ? nil : found
+      let listed = (tables.shards[slice]?[number]?.remotes ?? []).lazy.map(\.address)
+      newRemotes[number] =
+        found.isEmpty ? nil : Set(bucket.keys.compactMap(\.remoteAddress)).subtracting(listed)
       if found.isEmpty { urgent.remove(number) }
     }
     deletions = ObjectDiffer.actions(

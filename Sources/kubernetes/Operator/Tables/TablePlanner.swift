@@ -9,6 +9,8 @@ struct TableActions: Sendable {
   /// Those that take an endpoint out of a diversion.
   var removals: [ObjectDiffer.Action] = []
   var others: [ObjectDiffer.Action] = []
+  /// The remote addresses that access filters refuse until these are written.
+  var newRemotes: Set<IPAddress> = []
 }
 
 /// Plans the NodeTables: for each slice its routes, diversions, access rules and remote addresses.
@@ -56,6 +58,13 @@ struct TablePlanner: Sendable {
     var out = TableActions()
     for (_, table) in tables.sorted(by: { $0.key < $1.key }) { table.shards.addActions(to: &out) }
     out.others += general
+    for table in tables.values where !table.shards.newRemotes.isEmpty {
+      // Callers with a rule for all addresses would lose by waiting.
+      guard let rules = table.rules?.rules,
+        rules.openDestinations(for: rules.groups.union([AccessFilter.everyone])).isEmpty
+      else { continue }
+      out.newRemotes.formUnion(table.shards.newRemotes.values.joined())
+    }
     return out
   }
 
