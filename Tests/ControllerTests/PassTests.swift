@@ -212,6 +212,19 @@ import Testing
     #expect(try world.answers() == ["b", "c"])
   }
 
+  @Test mutating func aFollowerThatHearsNoOneAnswersForANewExportAndSignsItOnlyAsLeader() throws {
+    (world.heard, world.hasSibling, world.local.isLeader) = (["a"], true, false)
+    world.local.services = World.services(["192.168.9.1"])
+    world.pass()
+    #expect(try !world.answers().contains("a"))
+    world.hearsSibling = false
+    #expect(world.pass().writes.isEmpty)
+    #expect(try world.answers().contains("a"))
+    world.local.isLeader = true
+    world.publish()
+    #expect(world.published().count == 1)
+  }
+
   @Test mutating func anUnsyncedPeerOnlyAnswersInheritedNames() throws {
     world.standing = .unsynced
     let first = world.pass()

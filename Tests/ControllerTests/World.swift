@@ -42,6 +42,7 @@ struct World {
   /// The heard clusters that have reported the loss of their API server.
   var withoutAPIServer: Set<String> = []
   var hasSibling = false
+  var hearsSibling = true
   var roundTrips: [String: Duration] = [:]
   var local = LocalCluster(services: LocalServices())
   var report = DataPathReport()
@@ -202,7 +203,8 @@ struct World {
     let members = (heard.sorted() + (hasSibling ? ["a"] : [])).enumerated().map { number, cluster in
       PeerSnapshot.Member(
         id: NodeID(words: (UInt64(number), 0, 0, 0)), cluster: cluster,
-        state: suspects.contains(cluster) ? .suspect : .alive, roundTrip: roundTrips[cluster],
+        state: suspects.contains(cluster) ? .suspect : .alive,
+        isHeard: hearsSibling || number < heard.count, roundTrip: roundTrips[cluster],
         hasAPIServer: !withoutAPIServer.contains(cluster))
     }
     return PeerSnapshot(

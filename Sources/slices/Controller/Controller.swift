@@ -353,17 +353,23 @@ public struct Controller: Sendable {
     _ report: DataPathReport, _ pass: Pass, now: Now, effects: inout [Effect]
   ) {
     let mayPublish = pass.local.isLeader && !report.mayBeReplaced && pass.peer.standing.mayPublish
-    let readOnly = Set(pass.peer.doubt.slices.filter(\.value.isReadOnly).keys.map(Scope.slice))
-    drafts.keep { pass.local.isLeader && readOnly.contains($0) }
+    let isAlone =
+      !pass.local.isLeader && pass.peer.standing.mayPublish && pass.peer.isAlone(in: cluster)
+    let unsigned =
+      isAlone
+      ? Array(view.slices.keys) : Array(pass.peer.doubt.slices.filter(\.value.isReadOnly).keys)
+    let readOnly = Set(unsigned.map(Scope.slice))
+    drafts.keep { (pass.local.isLeader || isAlone) && readOnly.contains($0) }
     // The registers that another peer has written or returned may differ for any service.
-    if !mayPublish || !wasReadOnly.isSubset(of: readOnly) { exports.forgetPublished() }
+    if !(mayPublish || isAlone) || !wasReadOnly.isSubset(of: readOnly) { exports.forgetPublished() }
     wasReadOnly = readOnly
     defer { if !drafts.changed.isEmpty { schedule.request() } }
-    guard mayPublish else { return }
+    guard mayPublish || isAlone else { return }
     var writes = exports.writes(report, view, drafted, now: now)
     schedule.request(at: exports.nextPublication)
     if !pass.local.isComplete { writes.removeAll { $0.value == nil } }
     for write in writes where readOnly.contains(write.scope) { drafts.add(write, over: registers) }
+    guard mayPublish else { return }
     if pass.peer.doubt.clusterSet == nil {
       writes += records.claimsWrites(view, registers, now: now.instant)
       schedule.request(at: records.nextDeadline)

@@ -5,7 +5,8 @@ internal import Slices
 /// The registers of the state, with this cluster's exports that the peer cannot sign yet.
 ///
 /// A peer that has lost its volume must not sign in a slice before another member has returned its earlier writes. The
-/// cluster's own clients do not wait for that: the view is made from these registers.
+/// cluster's own clients do not wait for that: the view is made from these registers. Neither do the clients of a follower
+/// that hears no one wait for its leader's exports.
 struct DraftedRegisters: RegisterSource {
   typealias Drafts = [Scope: [String: Value?]]
 

@@ -105,6 +105,11 @@ public struct PeerSnapshot: Sendable {
         members.lazy.filter { $0.state == .alive || $0.state == .degraded }.map(\.cluster))
   }
 
+  /// Returns true if this peer has a sibling in its cluster, and hears only itself.
+  func isAlone(in cluster: String) -> Bool {
+    members.count(where: \.isHeard) == 1 && members.count { $0.cluster == cluster } > 1
+  }
+
   var hasSuspects: Bool { members.contains { $0.state == .suspect } }
 
   /// The shortest round trip to each cluster.
