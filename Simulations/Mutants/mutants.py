@@ -496,4 +496,10 @@ MUTANTS = [
         "if yields {",
         "if yields, !MUTANT {",
     ),
+    (
+        "twins: without a leader, nodes keep to a remote Pod that has gone",
+        "Sources/kubernetes/Operator/Tables/FallbackOrder.swift",
+        "out.isProbed = port",
+        "out.isProbed = !MUTANT && port",
+    ),
 ]

@@ -185,6 +185,8 @@ class Lifetime(Case):
         with unittest.mock.patch.dict(os.environ, PATH=f"{folder}:{os.environ['PATH']}"):
             self.build()
         remote = self.family.at("b", 77)
+        self.node.settings["fallbacks"] = [{"service": "shop/web", "transport": "TCP", "port": 8000, "probed": True,
+                                            "tiers": [{"targets": [self.at(remote)]}]}]
         for addresses, is_allowed in (([], False), ([remote], True), ([self.family.at("b", 78)], False)):
             permitted = {"addresses": [self.family.at("b", 99), *addresses], "permits": [{"rule": "all"}]}
             self.node.settings["access"] = {

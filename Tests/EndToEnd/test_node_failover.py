@@ -4,6 +4,7 @@ import contextlib
 import json
 import select
 import socket
+import time
 
 import pytest
 
@@ -71,6 +72,52 @@ class Failover(Case):
             self.refused(outsider, self.cluster_ip)
             feed.blocks = [family.blocks["b"]]
             self.reaches(client, self.cluster_ip, "remote")
+        self.assertEqual(self.status("a-node0")["problem"], "")
+
+    def test_a_node_avoids_an_endpoint_that_leaves_its_calls_unanswered(self):
+        family = self.family
+        a, b, both = self.sides("service")
+        node, control = a.nodes[:2]
+        client, bystander = node.pod("client", "shop"), control.pod("bystander", "shop")
+        first, second = (b.nodes[0].pod(f"web{last}", "shop", export=last) for last in (77, 78))
+        for pod, name in ((first, "first"), (second, "second"), (node.pod("own", "shop", export=70), "own")):
+            self.serve(pod, name)
+        tiers = [[family.at("b", 77), family.at("b", 78)], [family.at("a", 70)]]
+        for each in (node, control):
+            each.settings = {"fallbacks": [{
+                "service": "shop/web", "transport": "TCP", "port": 80, "probed": each is node,
+                "tiers": [{"targets": list(map(self.at, tier))} for tier in tiers]}]}
+            self.proxy(each, tiers[0][0])
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+
+        def on_arrival(pod, rule):
+            pod.check(["nft", "add table inet test; flush table inet test;"
+                       f"table inet test {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}"])
+
+        def moves_to(name):
+            def answer():
+                self.fails(bystander, self.cluster_ip)
+                return self.get(client, self.cluster_ip, timeout=1)
+            clusters.eventually(lambda: answer() == name, 60, f"the calls reach {name}", 0.1)
+            self.assertEqual({self.get(client, self.cluster_ip) for _ in range(20)}, {name})
+
+        for caller in (client, bystander):
+            self.reaches(caller, self.cluster_ip, "first")
+        on_arrival(first, "tcp dport 80 reject with tcp reset")
+        moves_to("second")
+        self.assertRaises(ConnectionRefusedError, self.get, bystander, self.cluster_ip)
+        on_arrival(second, "tcp dport 80 drop")
+        moves_to("own")
+        on_arrival(first, "accept")
+        moves_to("first")
+
+        on_arrival(first, f"{family.table} saddr {family.blocks['a']} tcp sport >= 61440 tcp flags syn counter")
+        for _ in range(4):
+            self.assertEqual(self.get(client, self.cluster_ip), "first")
+            time.sleep(1.2)
+        self.assertIn("packets 0 ", first.check(["nft", "list table inet test"]), "no probe while all is well")
         self.assertEqual(self.status("a-node0")["problem"], "")
 
     def test_an_unanswered_connection_leaves_no_entry_that_fails_the_next(self):

@@ -144,6 +144,23 @@ def test_the_other_cluster_rolls_out_while_this_one_has_no_peer(weighted):
     eventually(lambda: len(addresses_of_web(weighted.there)) == 1, WAIT_SECONDS, "the end of the successor", 1)
 
 
+def test_the_other_cluster_loses_its_pods_while_this_one_has_no_peer(weighted):
+    with stopped(PEER):
+        weighted.there.scale(0)
+        weighted.there.settle(0)
+        # The node learns of it from calls that fail, which the rule allows for connections that a policy sent away.
+        first = weighted.calls(["member"], ["new"])
+        first.start()
+        try:
+            first.wait_for_answers(SERVICE, "here", count=40)
+        finally:
+            first.stop()
+        print(*first.describe(one for one in first.all if one.error), sep="\n")
+        assert {one.target for one in first.all if one.error} <= {SERVICE}
+        with weighted.calls(["member"], ["new"]) as calls:
+            calls.wait_for_answers(SERVICE, "here", count=LASTING)
+
+
 def test_diversions_end_with_the_gateways(weighted):
     with stopped(PEER, *BOTH_GATEWAYS):
         time.sleep(DIVERSION_SECONDS)

@@ -35,7 +35,10 @@ import Testing
         ]
       ],
       "fallbacks": [
-        ["service": "shop/web", "transport": "TCP", "port": 80, "tiers": .array(tiers)]
+        [
+          "service": "shop/web", "transport": "TCP", "port": 80, "tiers": .array(tiers),
+          "probed": true,
+        ]
       ],
     ]
     return try NodeDocument(["role": "node", "underlay": "192.0.2.11", "slices": [part]]).slices[0]
@@ -46,10 +49,11 @@ import Testing
   }
 
   /// Returns what takes the place of b's endpoint, and the share that stays diverted.
-  private func outcome(answering thirds: [Int]?) throws -> String {
+  private func outcome(answering thirds: [Int]?, failing: [String] = []) throws -> String {
     var slices = [try slice()]
     let failover = NodeFailover(
-      &slices, answering: try thirds.map { ["blue": try blocks($0)] } ?? [:], attachments: [])
+      &slices, answering: try thirds.map { ["blue": try blocks($0)] } ?? [:],
+      failing: Set(failing.compactMap { IPEndpoint($0) }), attachments: [])
     let targets = failover.targets(for: .init(try #require(IPEndpoint(b)), .tcp))
     return "\(targets?.map(\.description).joined() ?? "itself") \(slices[0].diversions[0].permille)"
   }
@@ -58,6 +62,53 @@ import Testing
     #expect(try outcome(answering: [32, 48]) == "itself 1000")
     #expect(try outcome(answering: [48]) == "\(c) 1000")
     #expect(try outcome(answering: []) == "10.100.0.3:80 0")
+  }
+
+  @Test func aFailingEndpointCountsAsSilent() throws {
+    #expect(try outcome(answering: nil, failing: [b]) == "\(c) 1000")
+    #expect(try outcome(answering: [32], failing: [b]) == "10.100.0.3:80 0")
+  }
+
+  @Test func eachFamilyOfADualStackSliceRedirectsOnlyItsOwnEndpoints() throws {
+    let other = try #require(IPEndpoint("[fd00::a0b:2007]:80"))
+    var slices = [try slice()]
+    slices[0].fallbacks[0].tiers[0].append(other)
+    #expect(
+      NodeFailover(&slices, answering: [:], failing: [other], attachments: []) == NodeFailover())
+  }
+
+  /// Returns the suspects after two rounds in which three endpoints left calls unanswered, and the one that may be probed.
+  private func suspects() throws -> (SuspectEndpoints, IPEndpoint) {
+    var out = SuspectEndpoints()
+    out.expect([try slice()])
+    let called = Set([b, own, "10.11.32.9:80"].compactMap { IPEndpoint($0) })
+    for _ in 0..<2 {
+      #expect(out.isIdle)
+      out.update(waiting: called, answered: [], results: ProbeResults(), answering: [:])
+    }
+    return (out, try #require(IPEndpoint(b)))
+  }
+
+  @Test func onlyRemoteEndpointsOfAFallbackAreProbed() throws {
+    let (suspects, endpoint) = try suspects()
+    #expect(suspects.probes.map(\.name) == [endpoint] && suspects.failing.isEmpty)
+  }
+
+  @Test(arguments: ["a call", "a probe", "a silent cluster", "the leader"])
+  func aSuspectFailsByItsProbesUntilItIsCleared(by cause: String) throws {
+    var (suspects, endpoint) = try suspects()
+    var results = ProbeResults()
+    results.outcomes[endpoint] = .unanswered
+    suspects.update(waiting: [], answered: [], results: results, answering: [:])
+    #expect(suspects.failing == [endpoint])
+    var part = try slice()
+    part.fallbacks[0].isProbed = cause != "the leader"
+    suspects.expect([part])
+    if cause == "a probe" { results.outcomes[endpoint] = .answered }
+    suspects.update(
+      waiting: [], answered: cause == "a call" ? [endpoint] : [], results: results,
+      answering: ["blue": try blocks(cause == "a silent cluster" ? [] : [32])])
+    #expect(suspects.failing.isEmpty && suspects.isIdle)
   }
 
   @Test func withoutWordOfTheGatewaysNothingChanges() throws {

@@ -40,6 +40,28 @@ import Testing
     #expect(try tiers(order: [.cluster("c"), .local], reachable: ["b"]) == ["a"])
   }
 
+  @Test func nodesMayProbeUnlessThePolicyKnowsBetter() throws {
+    func probed(isDiverted: Bool = true, _ change: (inout ServiceExport, inout SliceView) -> Void)
+      throws -> [Bool]
+    {
+      var export = ServiceExport(
+        cluster: "b", service: ServiceName(namespace: "shop", name: "web"),
+        ports: [ServicePort(port: 80)], endpoints: [ServiceEndpoint(address: IPAddress(v4: 1))])
+      var slice = SliceView(name: "blue")
+      export.answeredPorts = [80]
+      change(&export, &slice)
+      return FallbackOrder(
+        service: try #require(ServiceImport(merging: [export])), slice: slice,
+        reachability: Reachability(local: "a", reachable: ["b"]), isDiverted: isDiverted
+      ).fallbacks.map(\.isProbed)
+    }
+    #expect(try probed { _, _ in } == [true])
+    #expect(try probed(isDiverted: false) { _, _ in } == [])
+    #expect(try probed { _, slice in slice.traffic.skipsProbes = ["shop/*"] } == [false])
+    #expect(try probed { export, _ in export.answeredPorts = [] } == [false])
+    #expect(try probed { export, _ in export.endpoints[0].health = .failing } == [false])
+  }
+
   @Test func closedDoorsWithoutRoomAreReportedAndGetRoomLater() throws {
     var world = try NodeWorld()
     world.put(.namespaces, "", "shop", labels: [ObjectNames.slice: "bench"])

@@ -29,10 +29,14 @@ final class SimulatedNode {
   private var composer: NodeComposer
   private var reader = DocumentReader()
   private let prober: SimulatedProber
+  private var calls = SimulatedCallWatch()
   /// The slice in the document in force.
   private var part: SlicePart?
   /// The agent's answer to the tunnels, and what it follows from.
-  private var failover: (answering: AnsweringBlocks?, plan: NodeFailover, rules: LoadedRules?)?
+  private var failover:
+    (
+      answering: AnsweringBlocks?, failing: Set<IPEndpoint>, plan: NodeFailover, rules: LoadedRules?
+    )?
   /// The feed's last document, and the one in force.
   private var written: NodeComposer.Composition?
   private var applied: NodeComposer.Composition?
@@ -74,11 +78,22 @@ final class SimulatedNode {
     guard let part, !stall.contains(site.now) else { return }
     let ranges = site.tunnels.answering(from: site.name).flatMap(\.remoteBlocks)
     let answering = gatewayLoss == nil || isStranded ? AnsweringBlocks(ranges, in: part) : nil
-    guard failover == nil || failover?.answering != answering else { return }
+    guard failover == nil || failover?.answering != answering || failover?.failing != calls.failing
+    else { return }
     var slices = [part]
     let plan = NodeFailover(
-      &slices, answering: answering.map { [part.name: $0] } ?? [:], attachments: [])
-    failover = (answering, plan, LoadedRules(slices[0]))
+      &slices, answering: answering.map { [part.name: $0] } ?? [:], failing: calls.failing,
+      attachments: [])
+    failover = (answering, calls.failing, plan, LoadedRules(slices[0]))
+  }
+
+  /// Lets the agent see the TCP calls that have left the node, and probe.
+  func watchCalls(to addresses: [IPAddress], answers: (IPAddress) -> Bool) {
+    for address in addresses { calls.note(address, isAnswered: answers(address), now: site.now) }
+    guard let part, !stall.contains(site.now) else { return }
+    let (before, answering) = (calls.failing, failover?.answering.map { [part.name: $0] })
+    calls.runRound(answering: answering ?? [:], now: site.now, answers: answers)
+    if calls.failing != before { site.log("\(network.key) avoids \(calls.failing.sorted())") }
   }
 
   /// Returns the addresses that get a Service's connections in place of one that does not answer.
@@ -134,6 +149,7 @@ final class SimulatedNode {
       }
       (applied, rules, failover) = (document, part.map(LoadedRules.init), nil)
       prober.follow(rules)
+      calls.suspects.expect(part.map { [$0] } ?? [])
       site.log(
         "\(network.key) applies generation \(document.generation ?? 0): \(rules?.description ?? "no slice")"
       )

@@ -136,6 +136,14 @@ final class Clients {
       guard filter.delays(client, to: address) else { return "the node's access filter refuses it" }
       guard isOverdue else { return "the node's access filter does not know it yet" }
     }
+    return failure(leaving: source, for: address, service, clusters)
+  }
+
+  /// The same from the tunnel on.
+  func failure(
+    leaving source: IPAddress, for address: IPAddress, _ service: TrafficPlan.Service,
+    _ clusters: [any TrafficCluster]
+  ) -> String? {
     let tunnel = site.tunnels.answering(from: site.name).first {
       $0.remoteBlocks.contains { $0.contains(address) }
     }

@@ -6,7 +6,7 @@ public enum OpenFault: String, CaseIterable, Sendable {
   case staleLocalList = "stale-local-list"
   /// With `span=true`, kube-proxy uses borrowed endpoints before the node has its rules for them, or after it dropped those.
   case spanOutOfStep = "span-out-of-step"
-  /// Without a leader or an API server, nodes keep to remote Pods that have gone from a cluster that answers.
+  /// Without a leader or an API server, clients keep to remote Pods that have gone, where no node can avoid those.
   case staleRemoteList = "stale-remote-list"
   /// Clients outside the slice meet borrowed endpoints beside the first ready Pod, while the API server refuses all of Starling.
   case outsiderAtFirstPod = "outsider-at-first-pod"

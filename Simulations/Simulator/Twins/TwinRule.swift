@@ -43,6 +43,7 @@ final class TwinRule {
     let clients: [Client] =
       [.member, .outsider] + (twins.kind == .loadBalancer ? [.loadBalancer] : [])
     for node in cluster.nodes.indices {
+      watchCalls(on: node)
       for client in clients {
         let control = routes(to: TrafficPlan.Twins.name, client, node)
         guard !control.isEmpty, control.allSatisfy({ failure($0) == nil }) else { continue }
@@ -54,6 +55,23 @@ final class TwinRule {
       }
     }
     checkOrdinaryName()
+  }
+
+  /// Shows the calls of the slice's Pod to the node's agent and to the verdicts.
+  private func watchCalls(on node: Int) {
+    guard !twins.service.isHeadless, twins.kind != .datagrams,
+      let rules = cluster.nodes[node].rules, let source = rules.nodeAddress
+    else { return }
+    let client = cluster.site.clientAddress(node: node)
+    let leaving = routes(to: twins.service.rawValue, .member, node).map(\.address).filter {
+      $0.isSliceAddress && rules.filter?.letsOut(client, to: $0) != false
+    }
+    func answers(_ address: IPAddress) -> Bool {
+      rehearsal.clients[cluster.site.index].failure(
+        leaving: source, for: address, twins.service, rehearsal.clusters) == nil
+    }
+    cluster.nodes[node].watchCalls(to: leaving, answers: answers)
+    verdicts.note(unanswered: leaving.filter { !answers($0) }, on: node)
   }
 
   /// Invariant 18 for the ClusterIP, so that a Service which never borrows does not pass.

@@ -16,6 +16,7 @@ struct TwinVerdicts {
   private static let nodeLag: Duration = .seconds(6)
   /// `docs/reference/health.md`: three probes in a row fail within this time.
   private static let probeLag: Duration = .seconds(2)
+  private static let avoidance: Duration = .seconds(5)
   /// `docs/guides/traffic.md`: borrowed endpoints stay for up to 40 s after a recovery.
   private static let hysteresis: Duration = .seconds(40)
   /// `docs/guides/traffic.md`: a cluster that is not heard comes last after 15 s, and gossip takes 3 s to miss it.
@@ -39,6 +40,8 @@ struct TwinVerdicts {
   private var lastInStep: [Int: Instant] = [:]
   /// For each node, the targets of its diversion whose flows kube-proxy would end, with the time at which that began.
   private var unlistedSince: [Int: [IPAddress: Instant]] = [:]
+  /// For each node, the addresses that leave its TCP calls unanswered, with the time at which that began.
+  private var unansweredSince: [Int: [IPAddress: Instant]] = [:]
   /// The time until which the policy may choose other clusters.
   private var mayLeaveUntil = Instant.zero
 
@@ -99,11 +102,21 @@ struct TwinVerdicts {
     if ready == 0 || ready * 100 < usual * 70 { mayLeaveUntil = now + Self.hysteresis }
   }
 
+  mutating func note(unanswered addresses: [IPAddress], on node: Int) {
+    let known = unansweredSince[node] ?? [:]
+    unansweredSince[node] = addresses.reduce(into: [:]) { [now] in $0[$1] = known[$1] ?? now }
+  }
+
   /// True while nodes may still use the cluster's terminating Pods, as they do for the twin.
   var isFailingOver: Bool { now < lastDeparture + Self.nodeLag }
 
   /// The Service's clients get only its first Pod one pass of kube-proxy after the twin's do.
   private var isFirstPodNew: Bool { now < lastArrival + Self.proxyLag }
+
+  /// True if the API server has refused all of Starling since the first Pod came.
+  private var isFirstPodUnheeded: Bool {
+    outage([.apiServer], lag: Self.proxyLag).map { $0 < lastArrival + Self.proxyLag } ?? false
+  }
 
   /// Judges a connection that another cluster answers.
   func onLeaving(by route: TwinRule.Route) -> Verdict {
@@ -136,9 +149,7 @@ struct TwinVerdicts {
   private func onStrayOutsider(_ route: TwinRule.Route) -> Verdict {
     if twins.kind == .headless { return ifReported("RemoteMembers") }
     if isFirstPodNew { return .allowed }
-    if let since = outage([.apiServer], lag: Self.proxyLag), since < lastArrival + Self.proxyLag {
-      return .open(.outsiderAtFirstPod)
-    }
+    if isFirstPodUnheeded { return .open(.outsiderAtFirstPod) }
     return isOutOfStep(route) ? .open(.spanOutOfStep) : .violation
   }
 
@@ -185,7 +196,16 @@ struct TwinVerdicts {
       && outage([.gateways], in: [remote], lag: .zero) != nil && outage([.agent]) == nil
     let hadAlternative =
       cluster.workloads[twins.service].isExported && lastArrival + Self.nodeLag < since
-    return isSilent && hadAlternative ? .violation : .open(.staleRemoteList)
+    if isSilent, hadAlternative { return .violation }
+    if twins.kind == .headless || twins.kind == .datagrams { return .open(.staleRemoteList) }
+    // `docs/reference/health.md`: a node avoids an endpoint that has not answered it for 5 s.
+    if let start = unansweredSince[route.node]?[route.address], now < start + Self.avoidance {
+      return .allowed
+    }
+    // kube-proxy has chosen it, and the node knows no own Pod, or has no agent.
+    let isHelpless = !hadAlternative || (route.node == 0 && outage([.agent]) != nil)
+    let isListed = twins.kind == .spanning || isFirstPodUnheeded
+    return isHelpless && isListed ? .open(.staleRemoteList) : .violation
   }
 
   /// Returns the time since which one of these parts has been out; `nil` if all work.

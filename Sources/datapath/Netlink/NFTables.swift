@@ -190,6 +190,21 @@ public struct NFTable: Hashable, Sendable {
   public var setListing: [UInt8] { dump(.getSet) }
   public var ruleListing: [UInt8] { dump(.getRule) }
 
+  /// Returns the request whose replies `keys` reads.
+  public func elementListing(of set: String) -> [UInt8] {
+    var message = NFMessage.getElement.message(flags: NetlinkNumbers.dump)
+    message.attribute(1, text: name)
+    message.attribute(2, text: set)
+    return message.bytes
+  }
+
+  /// Returns the `NFTA_DATA_VALUE` of each `NFTA_SET_ELEM_KEY` in `NFTA_SET_ELEM_LIST_ELEMENTS`.
+  public static func keys(_ replies: [NetlinkReply]) -> [[UInt8]] {
+    NFMessage.items(replies).flatMap { NetlinkReply.list($0.attributes[3] ?? [], from: 0) }
+      .compactMap { NetlinkReply.attributes($0.1, from: 0)[1] }
+      .compactMap { NetlinkReply.attributes($0, from: 0)[1] }
+  }
+
   /// The request whose replies `generation` reads.
   public static var generationRequest: [UInt8] {
     NFMessage.getGeneration.message(flags: NetlinkNumbers.acknowledge, family: 0).bytes
@@ -263,6 +278,7 @@ enum NFMessage: UInt16 {
   case newSet = 9
   case getSet = 10
   case deleteSet = 11
+  case getElement = 13
   case getGeneration = 16
   case newObject = 18
   case getObject = 19

@@ -108,13 +108,17 @@ public enum NetlinkReply: Hashable, Sendable {
 
   /// The first of each type.
   public static func attributes(_ bytes: [UInt8], from start: Int) -> [UInt16: [UInt8]] {
-    var out: [UInt16: [UInt8]] = [:]
+    Dictionary(list(bytes, from: start)) { first, _ in first }
+  }
+
+  /// Returns all attributes with their types.
+  static func list(_ bytes: [UInt8], from start: Int) -> [(UInt16, [UInt8])] {
+    var out: [(UInt16, [UInt8])] = []
     var offset = start
     while let length = number(bytes, offset, 2), let type = number(bytes, offset + 2, 2),
       length >= 4, offset + length <= bytes.count
     {
-      let key = UInt16(type) & 0x3fff
-      if out[key] == nil { out[key] = Array(bytes[(offset + 4)..<(offset + length)]) }
+      out.append((UInt16(type) & 0x3fff, Array(bytes[(offset + 4)..<(offset + length)])))
       offset += (length + 3) & ~3
     }
     return out

@@ -156,6 +156,7 @@ struct NodeAgent: ~Copyable {
   private mutating func tick(_ listener: borrowing AgentListener) throws {
     if let kernel {
       senses.beginRound(in: kernel)
+      note("only the peers can avoid a dead endpoint", Result { try senses.watchCalls(in: kernel) })
       if reported != nil { report(onlyNews: true) }
     }
     let end = Self.milliseconds + GatewayProbes.intervalMilliseconds
@@ -182,6 +183,10 @@ struct NodeAgent: ~Copyable {
     if now != before { isDirty = true }
     if now.dead != before.dead {
       say("gateways that do not answer: \(now.dead.values.flatMap { $0 }.sorted())")
+    }
+    if now.failing != before.failing {
+      let some = Array(now.failing.sorted().prefix(16))
+      say("avoiding \(now.failing.count) remote endpoints that do not answer: \(some)")
     }
     if now.stranded != before.stranded {
       say("slices that divert nothing, because no gateway answers: \(now.stranded.sorted())")
@@ -267,7 +272,7 @@ struct NodeAgent: ~Copyable {
         networks: KernelReader.networks(found.addresses, routes: []), routes: found.routes,
         held: found.held, withoutIPv6: inputs.missingIPv6, withoutPlugin: obstacle,
         dead: inputs.ways.dead, stranded: inputs.ways.stranded, answering: inputs.ways.answering,
-        attachments: attachments)
+        failing: inputs.ways.failing, attachments: attachments)
     }
     var plan = planned.flatMap { $0.inputs == inputs ? $0.plan : nil } ?? makePlan(nil)
     planned = (inputs, plan)

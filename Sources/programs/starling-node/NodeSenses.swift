@@ -6,7 +6,7 @@ internal import POSIX
 import Slices
 import SlicesIO
 
-/// All that an agent measures, in rounds. A node pings its gateways, a gateway pings the nodes, and whichever serves
+/// All that an agent measures, in rounds. A node pings its gateways and watches its calls, a gateway pings the nodes, and whichever serves
 /// endpoints probes their ports.
 struct NodeSenses {
   /// The part that a plan depends on.
@@ -14,6 +14,7 @@ struct NodeSenses {
     var dead: [String: Set<IPAddress>] = [:]
     var stranded: Set<String> = []
     var answering: [String: AnsweringBlocks] = [:]
+    var failing: Set<IPEndpoint> = []
   }
 
   private final class Echo {
@@ -32,6 +33,9 @@ struct NodeSenses {
   private var gateways = GatewayProbes()
   private var nodes = NodeProbes()
   private var ports = PortProber()
+  /// It exists while some endpoint may be probed.
+  private var calls: CallWatch?
+  private var needsCalls = false
   private var sockets: [IPAddress.Family: Echo]?
 
   init(document: String) { answeringPath = AnsweringFile.path(forDocument: document) }
@@ -42,6 +46,8 @@ struct NodeSenses {
     if role != document.role { sockets = nil }
     (role, slices, answeringStamp) = (document.role, served, nil)
     let own = role == .node ? served : []
+    needsCalls = !CallSets.families(of: own).isEmpty
+    if needsCalls { calls?.expect(own) } else { calls = nil }
     gateways.expect(
       own.flatMap { slice in slice.gateways.map { .init(slice: slice.name, gateway: $0.address) } },
       in: own.map(\.name))
@@ -56,7 +62,7 @@ struct NodeSenses {
   }
 
   /// Closes the sockets, which would keep a namespace alive that has lost its name.
-  mutating func close() { (sockets, ports) = (nil, PortProber()) }
+  mutating func close() { (sockets, ports, calls) = (nil, PortProber(), nil) }
 
   /// Adds the results for the peers.
   mutating func describe(in status: inout NodeStatus) {
@@ -76,6 +82,15 @@ struct NodeSenses {
     }
   }
 
+  /// Call it once in each round.
+  mutating func watchCalls(in kernel: NodeKernel) throws {
+    if needsCalls, calls == nil {
+      calls = try kernel.inside { try CallWatch() }
+      calls?.expect(slices)
+    }
+    try calls?.runRound(answering: ways.answering, in: kernel)
+  }
+
   mutating func endRound() {
     guard let sockets else { return }
     for heard in sockets.values.map({ $0.socket.receive() }) {
@@ -92,7 +107,9 @@ struct NodeSenses {
       }
     }
     guard role == .node else { return readAnswering() }
-    ways = Ways(dead: gateways.dead, stranded: gateways.stranded, answering: gateways.answering)
+    ways = Ways(
+      dead: gateways.dead, stranded: gateways.stranded, answering: gateways.answering,
+      failing: calls?.failing ?? [])
   }
 
   private mutating func readAnswering() {

@@ -5,13 +5,21 @@ public import Slices
 /// Probes TCP ports, on nodes and on hosts. It never waits: call `ask` every `PortProbe.intervalMilliseconds`.
 public struct PortProber {
   private var probes: [PortProbe] = []
-  private var rounds = ProbeRounds(PortProbe.pace)
+  private var rounds: ProbeRounds<PortProbe.Way>
   private var sockets: [IPAddress: SynSocket] = [:]
   private var round = 0
+  /// The rounds of `SynSegment` that one round counts as.
+  private let stride: Int
   private let secret = UInt64.random(in: 0 ... .max)
   private var known: (version: Int, results: ProbeResults)?
 
-  public init() {}
+  public init(
+    pace: ProbeRounds<PortProbe.Way>.Pace = PortProbe.pace,
+    roundsPerPort: Int = SynSegment.roundsPerPort
+  ) {
+    stride = SynSegment.roundsPerPort / roundsPerPort
+    rounds = ProbeRounds(pace)
+  }
 
   public var isIdle: Bool { probes.isEmpty }
 
@@ -34,7 +42,7 @@ public struct PortProber {
   public mutating func ask() {
     guard !isIdle else { return }
     receive()
-    round += 1
+    round += stride
     rounds.ask(sender())
     receive()
   }

@@ -93,6 +93,7 @@ spec:
                       transport: {type: string, enum: [TCP, UDP, SCTP]}
                       port: {description: Port of the Service., type: integer, format: int64, minimum: 1, maximum: 65535}
                       sticky: {description: All connections of a client go to one endpoint., type: boolean}
+                      probed: {description: Nodes also avoid a single endpoint that answers neither their calls nor their probes., type: boolean}
                       tiers:
                         description: The endpoints in the order of the traffic policy. The first tier that answers is used.
                         type: array

@@ -3,9 +3,9 @@ public import Netlink
 public import NodeObjects
 internal import Slices
 
-/// A node's own answer to clusters that do not answer.
+/// A node's own answer to clusters and endpoints that do not answer.
 ///
-/// kube-proxy may go on choosing their endpoints. The agent's namespace translates such a connection a second time, to the
+/// kube-proxy may go on choosing them. The agent's namespace translates such a connection a second time, to the
 /// first tier of its `NodeFallback` that answers. So it changes only connections that would fail.
 public struct NodeFailover: Hashable, Sendable {
   private struct Redirection: Hashable, Sendable {
@@ -30,23 +30,35 @@ public struct NodeFailover: Hashable, Sendable {
 
   /// Takes the silent endpoints out of the slices' diversions and imports, and plans the second translations.
   ///
-  /// - Parameter answering: keyed by slice; without an entry every cluster is taken to answer.
+  /// - Parameters:
+  ///   - answering: keyed by slice; without an entry every cluster is taken to answer.
+  ///   - failing: see `SuspectEndpoints`. They count as silent for TCP.
   public init(
-    _ slices: inout [SlicePart], answering: [String: AnsweringBlocks], attachments: [Attachment]
+    _ slices: inout [SlicePart], answering: [String: AnsweringBlocks],
+    failing: Set<IPEndpoint> = [], attachments: [Attachment]
   ) {
     for index in slices.indices {
-      let slice = slices[index]
-      guard let blocks = answering[slice.name] else { continue }
-      func isSilent(_ endpoint: IPEndpoint) -> Bool { blocks.lacks(endpoint.address, in: slice) }
-      for fallback in slice.fallbacks
-      where fallback.others.contains(where: isSilent)
-        || fallback.tiers.contains(where: { $0.contains(where: isSilent) })
-      {
-        redirect(fallback, in: slice, attachments, isSilent: isSilent)
+      let (slice, blocks) = (slices[index], answering[slices[index].name])
+      guard blocks != nil || !failing.isEmpty else { continue }
+      func isSilent(_ endpoint: IPEndpoint) -> Bool {
+        blocks?.lacks(endpoint.address, in: slice) == true
       }
-      for (place, diversion) in slice.diversions.enumerated()
-      where (diversion.targets + diversion.sessions.spares).contains(where: isSilent) {
-        slices[index].diversions[place] = thinned(diversion, isSilent: isSilent)
+      func silence(for transport: TransportProtocol) -> (IPEndpoint) -> Bool {
+        transport == .tcp
+          ? { isSilent($0) || (failing.contains($0) && slice.cidr.contains($0.address)) } : isSilent
+      }
+      for fallback in slice.fallbacks {
+        let test = silence(for: fallback.transport)
+        guard fallback.others.contains(where: test) || fallback.tiers.joined().contains(where: test)
+        else { continue }
+        redirect(fallback, in: slice, attachments, isSilent: test)
+      }
+      for (place, diversion) in slice.diversions.enumerated() {
+        let test = silence(for: diversion.transport)
+        guard (diversion.targets + diversion.sessions.spares).contains(where: test) else {
+          continue
+        }
+        slices[index].diversions[place] = thinned(diversion, isSilent: test)
       }
       for (place, item) in (slice.imports ?? []).enumerated()
       where !item.targets.allSatisfy(isSilent) {

@@ -54,6 +54,10 @@ public enum NodePacketRules {
         forward += (slice.overlay == .service ? leaving(slice) : pod(slice)).map { match + $0 }
       }
     }
+    for family in document.role == .node ? CallSets.families(of: document.slices) : [] {
+      sets += CallSets.allCases.map { $0.declaration(family) }
+      clamp += CallSets.rules(family)
+    }
     // Every packet pays for each hook that has a chain, even an empty one.
     let optional = [
       ("track", "filter hook prerouting priority raw", tracking),

@@ -58,13 +58,15 @@ public struct NodePlan: Hashable, Sendable {
   ///   - dead: gateways that do not answer, by slice.
   ///   - stranded: see `GatewayProbes.stranded`.
   ///   - answering: the blocks that tunnels reach, keyed by the slices for which that is known.
+  ///   - failing: see `SuspectEndpoints`.
   ///   - attachments: of Pods.
   public init(
     _ document: NodeDocument, nodeMTU: Int, own: Set<IPAddress> = [],
     networks: Set<IPPrefix> = [], routes: Set<IPPrefix> = [], held: Set<IPPrefix> = [],
     withoutIPv6 missing: String? = nil, withoutPlugin obstacle: PluginObstacle? = nil,
     dead: [String: Set<IPAddress>], stranded: Set<String> = [],
-    answering: [String: AnsweringBlocks] = [:], attachments: [Attachment]
+    answering: [String: AnsweringBlocks] = [:], failing: Set<IPEndpoint> = [],
+    attachments: [Attachment]
   ) {
     mtu = [:]
     var document = document
@@ -116,7 +118,8 @@ public struct NodePlan: Hashable, Sendable {
       self.mtu[slice.name] = mtu
       routing.add(slice, of: document, mtu: mtu, dead: dead[slice.name] ?? [])
     }
-    failover = NodeFailover(&document.slices, answering: answering, attachments: attachments)
+    failover = NodeFailover(
+      &document.slices, answering: answering, failing: failing, attachments: attachments)
     retries = document.role == .node && !document.slices.isEmpty && !document.mayRollBack
     probes = document.slices.flatMap { slice in
       // A gateway that translates calls the Pods from its own Pod's address.

@@ -11,10 +11,12 @@ struct FallbackOrder {
   let service: ServiceImport
   let slice: SliceView
   let reachability: Reachability
+  /// True if nodes divert connections from the Service's own Pods, which are an alternative even without an export.
+  var isDiverted = false
 
   /// One for each port whose clients may use another cluster, and have an alternative to it.
   var fallbacks: [NodeFallback] {
-    guard service.type == .clusterSetIP, service.exports.count > 1 else { return [] }
+    guard service.type == .clusterSetIP, isDiverted || service.exports.count > 1 else { return [] }
     return service.ports.compactMap(fallback)
   }
 
@@ -29,9 +31,10 @@ struct FallbackOrder {
     let isUsed = [reachability, healed].contains { state in
       selection(choice, state).clusters.contains { $0 != state.local }
     }
-    guard isUsed, choice.exports.count > 1 else { return nil }
+    guard isDiverted || (isUsed && choice.exports.count > 1) else { return nil }
     var out = NodeFallback(service: service.service, transport: port.transport, port: port.port)
     out.isSticky = service.sessionAffinity != .none
+    out.isProbed = port.transport == .tcp && mayProbe(choice, port)
     out.tiers = tiers(choice, port)
     let listed = Set(out.tiers.joined())
     let remote = choice.exports.filter { $0.cluster != reachability.local }.flatMap {
@@ -39,6 +42,15 @@ struct FallbackOrder {
     }
     out.others = Array(remote.filter { !listed.contains($0) }.sorted().prefix(Self.othersLength))
     return out.tiers.isEmpty ? nil : out
+  }
+
+  /// Nodes only stand in for the exporters' probes, so they leave alone what those do not cover or have already judged.
+  private func mayProbe(_ choice: ServiceImport, _ port: ServicePort) -> Bool {
+    let selected = selection(choice, reachability)
+    return slice.traffic.probes(service.service) && selected.tolerated < .failing
+      && selected.clusters.allSatisfy {
+        $0 == reachability.local || choice.export(of: $0)?.answeredPorts.contains(port.port) == true
+      }
   }
 
   private func selection(_ choice: ServiceImport, _ state: Reachability) -> EndpointSelection {

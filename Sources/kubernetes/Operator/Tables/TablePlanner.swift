@@ -26,6 +26,8 @@ struct TablePlanner: Sendable {
     var isFiltered = false
     /// The services that have diversions in it.
     var diverted: Set<ServiceName> = []
+    /// Those of them whose diversions have targets.
+    var leaving: Set<ServiceName> = []
     /// The number of endpoints in the fallbacks of each service, and of all.
     var fallbackSizes: [ServiceName: Int] = [:]
     var fallbackSize = 0
@@ -122,7 +124,8 @@ struct TablePlanner: Sendable {
       for service in examined.union(inherited) {
         updateDiversions(of: service, &table, of: name, diversions, pass)
       }
-      updateLeadersEntries(&table, of: name, isWhole: isWhole, pass)
+      updateLeadersEntries(
+        &table, of: name, isWhole: isWhole, diverted: diverted.union(inherited), pass)
       tables[name] = table
     }
     return concernsAll
@@ -174,18 +177,21 @@ struct TablePlanner: Sendable {
     var own = diversions.all(of: service, in: name).map { $0.sample(Self.listLimit, for: "") }
     if own.isEmpty { own = table.inherited.diversions(of: service, in: name, pass) }
     if own.isEmpty { table.diverted.remove(service) } else { table.diverted.insert(service) }
+    table.leaving.remove(service)
+    if own.contains(where: { !$0.targets.isEmpty }) { table.leaving.insert(service) }
     table.shards.set(own.map(TableEntry.diversion), for: .diversions(service))
   }
 
   /// Fallbacks and doors depend on a peer's own round trips and history, so a follower takes the leader's for right.
   private func updateLeadersEntries(
-    _ table: inout Table, of name: String, isWhole: Bool, _ pass: NodePass
+    _ table: inout Table, of name: String, isWhole: Bool, diverted: Set<ServiceName>,
+    _ pass: NodePass
   ) {
     let keeps = !pass.isWriter || pass.outdated[name] != nil
     let isToggled = exchange(&table.shards.keepsWritten, with: keeps) != keeps
     guard !keeps || isToggled else { return }
     let slice = pass.plan.view.slices[name]
-    var services = pass.services.planned
+    var services = pass.services.planned.union(diverted)
     if isWhole || isToggled {
       services.formUnion((slice?.services.map(\.service) ?? []) + table.fallbackSizes.keys)
       services.formUnion(table.doors.keys)
@@ -205,7 +211,9 @@ struct TablePlanner: Sendable {
         for held in pass.plan.heldImports[name]?[service] ?? [] {
           imported = imported.replacingEndpoints(of: held.cluster, with: held.endpoints)
         }
-        own = FallbackOrder(service: imported, slice: slice, reachability: reachability).fallbacks
+        var order = FallbackOrder(service: imported, slice: slice, reachability: reachability)
+        order.isDiverted = table.leaving.contains(service)
+        own = order.fallbacks
       }
       table.fallbackSize -= table.fallbackSizes.removeValue(forKey: service) ?? 0
       let size = own.reduce(0) { $0 + $1.endpoints.count }
