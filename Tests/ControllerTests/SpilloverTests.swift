@@ -76,6 +76,13 @@ import Testing
     #expect(world.controller.nextDeadline == .distantFuture)
   }
 
+  @Test mutating func growthAfterARecoveryIsNoLoss() throws {
+    for (ready, listed) in [(3, 4), (4, 4), (3, 4), (4, 4), (5, 5), (10, 10)] {
+      try export("a", ready: ready, of: listed)
+      #expect(try Set(selected()) == ["a"])
+    }
+  }
+
   @Test mutating func aSmallerSizeBecomesUsualAndASurgeDoesNot() throws {
     try export("a", ready: 1, of: 1)
     #expect(try selected() == "abc")

@@ -78,6 +78,8 @@ struct CapacityTracker: Sendable {
     mutating func observe(_ export: ServiceExport, followsReplicas: Bool, now: UInt64) {
       let wasComplete = steady >= usual
       (ready, listed) = Self.count(export)
+      // Endpoints beyond the former size count at once, or growth would look like a loss.
+      steady += max(0, ready - peak)
       peak = max(peak, ready)
       // A count that appears while endpoints are missing may be that of the survivors alone.
       replicas = followsReplicas && (replicas != nil || listed >= peak) ? export.replicas : nil
@@ -93,7 +95,7 @@ struct CapacityTracker: Sendable {
       if ready <= steady || wasComplete || (ready >= usual && calmAt <= now) {
         (steady, rise) = (ready, nil)
       } else if let rise, rise.at <= now {
-        (steady, self.rise) = (min(ready, rise.count), nil)
+        (steady, self.rise) = (max(steady, min(ready, rise.count)), nil)
       }
       if ready > steady {
         rise = (min(ready, rise?.count ?? ready), rise?.at ?? now + CapacityTracker.hold)
