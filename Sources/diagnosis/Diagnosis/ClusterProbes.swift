@@ -20,15 +20,21 @@ public struct ClusterProbes: Sendable {
   /// The namespaces of `fluxSelector`, with their managed fields.
   public var fluxNamespaces: [JSON] = []
 
+  /// What no node can make up for while no leader writes.
+  static let staleImports =
+    "the cluster's UDP and headless Services can lead to remote Pods that have gone"
+
   public init() {}
 
   public var findings: [Finding] {
     var out: [Finding] = []
     if reviews?.isEmpty ?? !hasOpenWatch {
+      let cause = reviews == nil ? "no watch is open" : "it does not answer"
       out.append(
         Finding(
           .apiServerUnreachable, "apiserver",
-          reviews == nil ? "no watch is open" : "it does not answer"))
+          "\(cause); \(Self.staleImports); a Service that gets its first Pod still refuses some clients outside of the slice"
+        ))
     }
     if let missing = reviews?.filter({ !$0.isAllowed }).map(\.right), !missing.isEmpty {
       out.append(

@@ -130,7 +130,7 @@ struct SilentPeers {
       cut.isEmpty ? nil : "no tunnel from \(cut.joined(separator: ", ")) answers",
       working.isEmpty ? nil : "it answers the tunnels from \(working.joined(separator: ", "))",
     ]
-    return tunnels.compactMap { $0 } + [
+    return (tunnels + [isKubernetes ? ClusterProbes.staleImports : nil]).compactMap { $0 } + [
       "without a peer \(names), its endpoint health and gateways are frozen, and other clusters prefer other exporters"
     ]
   }
