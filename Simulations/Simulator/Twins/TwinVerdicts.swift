@@ -196,7 +196,7 @@ struct TwinVerdicts {
       && outage([.gateways], in: [remote], lag: .zero) != nil && outage([.agent]) == nil
     let hadAlternative =
       cluster.workloads[twins.service].isExported && lastArrival + Self.nodeLag < since
-    if isSilent, hadAlternative { return .violation }
+    if isSilent, hadAlternative, twins.kind != .headless { return .violation }
     if twins.kind == .headless || twins.kind == .datagrams { return .open(.staleRemoteList) }
     // `docs/reference/health.md`: a node avoids an endpoint that has not answered it for 5 s.
     if let start = unansweredSince[route.node]?[route.address], now < start + Self.avoidance {
