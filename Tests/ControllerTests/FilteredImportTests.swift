@@ -70,6 +70,18 @@ import Testing
     #expect(waited == wait)
   }
 
+  @Test mutating func aStateThatCatchesUpHoldsNoAddressThatClientsHave() {
+    setMode("Enforce")
+    let given = exported
+    world.export([], from: "b")
+    (world.standing, world.local.inheritedImports) = (.unconfirmed, given)
+    world.pass()
+    world.export(["192.168.0.1", "192.168.0.2"], from: "b")
+    (world.standing, world.local.inheritedImports) = (.confirmed, nil)
+    let held = world.pass().plan?.heldImports["blue"]?[World.db] ?? []
+    #expect(Set(held.flatMap(\.endpoints).map(\.address)) == given && exported != given)
+  }
+
   @Test mutating func aNewFilterHasTheAddressesThatWereJustWithdrawn() {
     world.pass()
     let old = world.published(by: "b").map(\.address)

@@ -174,7 +174,7 @@ public struct Operator: Sendable {
     local.deployments = [:]
     inheritance.follow(observation)
     if let objects {
-      let observation = complete(observation, objects)
+      let observation = complete(observation, objects, &local)
       completed = observation
       describeServices(objects, observation, now: now.wall, in: &local)
       replicas.complete(
@@ -213,7 +213,9 @@ public struct Operator: Sendable {
   }
 
   /// Returns the observation with the changes of the passes that had no objects, and with the inherited exports.
-  private mutating func complete(_ observation: Observation, _ objects: ClusterObjects)
+  private mutating func complete(
+    _ observation: Observation, _ objects: ClusterObjects, _ local: inout LocalCluster
+  )
     -> Observation
   {
     let takesOver = leadership.mayWrite && !hasTakenOver
@@ -225,6 +227,8 @@ public struct Operator: Sendable {
     if takesOver || startedAt == nil, !observation.doubt.isEmpty {
       let links = gateways.writtenLinks(objects)
       inheritance.read(objects, imports: services.configuration.imports, links: links)
+      let given = InheritedServices(objects, imports: services.configuration.imports).slices
+      local.inheritedImports = Set(given.flatMap(\.exports).flatMap(\.endpoints).map(\.address))
     }
     var out = inheritance.complete(observation, objects, exportType: services.configuration.exports)
     if hasMissedView { out.change = nil }

@@ -229,6 +229,7 @@ public struct Controller: Sendable {
     schedule.request(at: tracker.nextChange, now: now)
     spreads.update(observation, peer: peer, local, reachability: reachability, now: now)
     schedule.request(at: spreads.nextDeadline)
+    if let given = local.inheritedImports { imports.inherited = given }
     imports.update(observation, delay: local.filterDelay, now: now.instant)
     schedule.request(at: imports.nextDeadline)
     gatewayHosts = GatewayHost.all(in: observation.gateway, own: local.gateways, of: cluster)

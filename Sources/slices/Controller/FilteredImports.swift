@@ -19,6 +19,8 @@ struct FilteredImports: Sendable {
   let cluster: String
   /// See `DataPathReport.unfiltered`, of the last pass.
   var unfiltered: Set<IPAddress> = []
+  /// See `LocalCluster.inheritedImports`. They are kept until the state is confirmed.
+  var inherited: Set<IPAddress> = []
   /// The services whose `held` or `withdrawn` endpoints changed in the last update.
   private(set) var changed: Set<ServiceName> = []
   /// The exports of other clusters at the last update, keyed by slice.
@@ -80,7 +82,7 @@ struct FilteredImports: Sendable {
         var hold = old ?? HeldImport(previous)
         hold.update(
           from: previous, to: current, own: slice.service(service)?.export(of: cluster),
-          release: waits ? now + delay : now, now: now)
+          inherited: inherited, release: waits ? now + delay : now, now: now)
         let new = hold.deadline == nil ? nil : hold
         holds[slice.name, default: [:]][service] = new
         if old?.exports != new?.exports { changed.insert(service) }
@@ -88,6 +90,7 @@ struct FilteredImports: Sendable {
       }
       known[slice.name] = services
     }
+    if observation.doubt.isEmpty { inherited = [] }
     endWithdrawals(observation.view, now: now)
   }
 

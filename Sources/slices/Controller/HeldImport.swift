@@ -37,17 +37,18 @@ struct HeldImport: Sendable {
 
   /// - Parameters:
   ///   - own: this cluster's export.
+  ///   - inherited: the addresses that clients have from another process.
   ///   - release: the time for the addresses that are new in `current`.
   mutating func update(
     from previous: [ServiceExport], to current: [ServiceExport], own: ServiceExport?,
-    release: Instant, now: Instant
+    inherited: Set<IPAddress>, release: Instant, now: Instant
   ) {
     guard now < release || !releases.isEmpty else { return }
     let known = Set(previous.flatMap(\.endpoints).map(\.address))
     let (earlier, ends) = (exchange(&releases, with: [:]), exchange(&standInEnds, with: [:]))
     for address in current.flatMap(\.endpoints).map(\.address) {
       let time = known.contains(address) ? earlier[address] ?? now : release
-      if now < time { releases[address] = time }
+      if now < time, !inherited.contains(address) { releases[address] = time }
     }
     arrivals = releases.keys.reduce(into: [:]) { [arrivals] in $0[$1] = arrivals[$1] ?? now }
     let given = exchange(&exports, with: [])

@@ -37,6 +37,8 @@ public struct LocalCluster: Sendable {
   public var heedsOwnProbes = true
   /// How long the access filters may take to learn an address of another cluster. Clients get it only then.
   public var filterDelay = Duration.zero
+  /// The addresses that another process has given to clients. A state that catches up does not take them for new. Pass them once.
+  public var inheritedImports: Set<IPAddress>?
   /// The clusters that another process had demoted when this one started. Pass them once.
   public var demoted: Set<String> = []
   /// The Deployments that spreads name, keyed by slice. One that is left out is not known yet. `nil`: the platform has none.
