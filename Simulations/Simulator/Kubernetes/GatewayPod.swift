@@ -27,9 +27,9 @@ final class GatewayPod {
     self.site = site
     end = TunnelEnd(cluster: site.name, replica: "\(replica)")
     secret = ObjectID(.secrets, deployment.key)
-    pod = ObjectID(
-      .pods,
-      ObjectKey(namespace: deployment.namespace, name: "\(deployment.name)-\(deployment.uid)"))
+    // Each Pod of a Deployment has a new name.
+    let name = "\(deployment.name)-\(deployment.uid)-\(Int((site.now - .zero).milliseconds))"
+    pod = ObjectID(.pods, ObjectKey(namespace: deployment.namespace, name: name))
     server.apply(
       pod, labels: deployment.spec.at("template", "metadata", "labels")?.texts ?? [:],
       KubernetesCluster.pod(on: node, at: site.podAddress(node: node, 240 + replica)))

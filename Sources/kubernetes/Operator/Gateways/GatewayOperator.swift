@@ -28,6 +28,8 @@ struct GatewayOperator: Sendable {
   private var plans: GatewayPlans
   private var places: GatewayPlaces
   private var reports = TunnelReports()
+  /// True from a time without any gateway's Pod until a new one has reported on each slice. Until then it has no tunnel.
+  private var isStarting = false
   private var gateway = GatewayState()
   private var replicas: [Int] = []
   /// The replicas that are no longer wanted and still have a Pod. They keep their tunnels while nodes may route to them.
@@ -74,6 +76,9 @@ struct GatewayOperator: Sendable {
   ) {
     places.update(objects, changed: changed)
     reports.update(objects, changed: changed, now: now)
+    isStarting =
+      places.pods.isEmpty
+      || (isStarting && Set(currentReports.map(\.slice)) != Set(reports.all.map(\.slice)))
     if changed.contains(where: { affectsWorkloads($0, objects) }) || observation.hasSliceChanges
       || observation.gateway != gateway || keptLinks != plans.keptLinks
     {
@@ -164,7 +169,7 @@ struct GatewayOperator: Sendable {
     for slice in view.slices(of: cluster).map(\.name) {
       if let clusters = reports.reachable(slice, pods: pods, now: now) {
         out.answering[slice] = clusters
-      } else if !willReport || reported.contains(slice) {
+      } else if !willReport || (reported.contains(slice) && !isStarting) {
         out.unknown.insert(slice)
       }
     }
