@@ -97,8 +97,8 @@ final class OperatorProcess: SimulatedPlatform {
     lease.handle(.connected(own.process?.look { $0.reachesOtherCluster } == true))
     for index in site.peers where index != own.index && passesVerdicts {
       let sibling = process.simulation.machines[index].id
-      let state = own.process?.look { $0.membership.state(of: sibling) }
-      if state == .dead || state == .left {
+      let uptime = site.now - own.started
+      if own.process?.look({ $0.hasLost(sibling: sibling, uptime: uptime) }) == true {
         if deadSiblings.insert(sibling).inserted { lease.handle(.died(sibling.hex)) }
       } else if deadSiblings.remove(sibling) != nil {
         lease.handle(.lives(sibling.hex))

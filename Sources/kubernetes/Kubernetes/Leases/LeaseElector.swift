@@ -44,7 +44,7 @@ public struct LeaseElector: Sendable {
     case start
     case answered(Call, APIResponse)
     case failed(Call, TransportFailure)
-    /// Membership has confirmed that this replica is dead.
+    /// Membership has confirmed that this replica is dead, or has never heard it.
     case died(String)
     /// It was heard again.
     case lives(String)
@@ -119,8 +119,7 @@ public struct LeaseElector: Sendable {
       effects.append(.failed(failure))
       retry(nil, now)
     case .died(let identity):
-      guard identity != configuration.identity else { return }
-      dead.insert(identity)
+      guard identity != configuration.identity, dead.insert(identity).inserted else { return }
       if holder == identity, mayDisplaceHolder(now.instant) { read(now, &effects) }
     case .lives(let identity): if dead.remove(identity) != nil { truce = nil }
     case .connected(let isConnected):

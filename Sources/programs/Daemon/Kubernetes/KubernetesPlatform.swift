@@ -9,6 +9,7 @@ internal import Membership
 internal import NIOCore
 internal import Nodes
 internal import Operator
+internal import POSIX
 internal import Peer
 internal import PeerIO
 internal import Replication
@@ -34,6 +35,7 @@ final class KubernetesPlatform: Platform {
   private let keeper: PodKeeperRunner
   private let addresses: AddressFollower
   private let signer: SliceSigner
+  private let started = SystemClock.instant
   private let tasks = Mutex<[Task<Void, Never>]>([])
 
   init(
@@ -122,9 +124,9 @@ final class KubernetesPlatform: Platform {
 
   /// Passes on what gossip knows of a member, so that the Lease of a leader that has died or left need not expire first.
   private func updateLease(of node: NodeID) {
-    Task { [lease = connection.lease] in
+    Task { [lease = connection.lease, uptime = SystemClock.instant - started] in
       let (isDead, isConnected) = try await engine.read {
-        ([MemberState.dead, .left].contains($0.membership.state(of: node)), $0.reachesOtherCluster)
+        ($0.hasLost(sibling: node, uptime: uptime), $0.reachesOtherCluster)
       }
       await lease.setConnected(isConnected)
       if isDead { await lease.died(node.hex) } else { await lease.lives(node.hex) }
@@ -136,10 +138,11 @@ final class KubernetesPlatform: Platform {
     var detector = OutageDetector()
     while (try? await Task.sleep(for: OutageDetector.interval)) != nil {
       await publishOutage(&detector)
-      // The tasks of `updateLease` can finish in any order.
-      if let isConnected = try? await engine.read({ $0.reachesOtherCluster }) {
-        await connection.lease.setConnected(isConnected)
+      // The tasks of `updateLease` can finish in any order, and a sibling that was never heard causes no event.
+      let peers = try? await engine.read { [cluster] in
+        $0.admitted.values.filter { $0.cluster == cluster }.map(\.id)
       }
+      for node in peers ?? [] { updateLease(of: node) }
       if await executor.hosts.lookUp() { passes.wake() }
     }
   }
