@@ -389,6 +389,11 @@ public struct ServicePlanner: Sendable {
       if let action = ordinary.action, isComplete || action.kind != .delete {
         actions.append(action)
       }
+      // EndpointSlices in the peers' namespace have no owner, and their deletions have to wait for replacements too.
+      for index in actions.indices
+      where actions[index].id.type == .endpointSlices && actions[index].owner.isEmpty {
+        actions[index].owner = "\(service)"
+      }
       entries[service]?.actions = actions
       entries[service]?.isRemoval = EndpointRemoval.isAmong(
         actions, for: (desired[service] ?? []) + ordinary.desired, objects)
