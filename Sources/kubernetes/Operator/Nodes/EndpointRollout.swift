@@ -8,8 +8,9 @@ internal import Slices
 struct EndpointRollout: Sendable {
   private struct Awaited: Sendable {
     var endpoint: ExportedEndpoint
-    /// The first generation that was seen to list the endpoint.
+    /// The generation from which on all that were seen have listed the endpoint. A write that was under way can lack it.
     var generation: Int64?
+    var lastSeen: Int64?
   }
 
   /// True once any agent of the cluster has acknowledged a NodeNetwork. From then on every node is awaited, also a new
@@ -72,11 +73,16 @@ struct EndpointRollout: Sendable {
     let acknowledgement = network.acknowledgement
     // The agent of release 0.1.0 reports conditions, and acknowledges nothing.
     if acknowledgement.generation == nil, network.hasAgentReport { return [:] }
-    let targets = endpoints.values.contains { $0.generation == nil } ? targets(in: network) : [:]
+    let isDue = endpoints.values.contains {
+      $0.generation == nil || $0.lastSeen != network.generation
+    }
+    let targets = isDue ? targets(in: network) : [:]
     return endpoints.compactMapValues { awaited in
       var awaited = awaited
-      if awaited.generation == nil, targets[awaited.endpoint.address] == awaited.endpoint.target {
-        awaited.generation = network.generation
+      if isDue {
+        let isListed = targets[awaited.endpoint.address] == awaited.endpoint.target
+        awaited.generation = isListed ? awaited.generation ?? network.generation : nil
+        awaited.lastSeen = network.generation
       }
       guard let generation = awaited.generation, let applied = acknowledgement.generation,
         acknowledgement.unserved[awaited.endpoint.slice] == nil
