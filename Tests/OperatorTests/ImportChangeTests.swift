@@ -112,7 +112,9 @@ import Tunnel
     let types = world.last.actions.map(\.id.type)
     #expect(types.first == .endpointSlices && types.count { $0 == .nodeNetworks } == 30)
     #expect(!types.drop { $0 == .endpointSlices }.contains(.endpointSlices))
-    try settle(after: .seconds(3))
+    // The watch brings the written table.
+    try settle()
+    try settle(after: .milliseconds(2_900))
     #expect(listed() == [new, other])
   }
 

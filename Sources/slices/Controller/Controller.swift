@@ -329,6 +329,7 @@ public struct Controller: Sendable {
       // One peer's report counts for its cluster, so a follower waits for the leader's exports.
       if !pass.local.isLeader {
         unserved.formUnion(exports.unpublished(among: awaited, unserved: report.unserved, view))
+        unserved.formUnion(awaited.filter { drafts.all[.slice($0)]?.isEmpty == false })
       }
       awaited.formIntersection(unserved)
       effects.append(.reportInForce(version: pass.peer.version, except: unserved))

@@ -21,15 +21,16 @@ struct HeldImport: Sendable {
   /// The time of the next release; `nil` if no address waits.
   var deadline: Instant? { releases.values.min() }
 
-  /// The longest wait. It covers the expiry of a Lease; after that, this peer may just not see the leader's writes.
-  private static let patience: Duration = .seconds(20)
+  /// The longest wait, since this peer may just not see the leader's writes. Withdrawn endpoints serve only for
+  /// `SliceView.withdrawalTime`.
+  private var patience: Duration { standInEnds.isEmpty ? .seconds(20) : .milliseconds(4_500) }
 
   /// Lets those of the addresses that still wait do so for longer.
   mutating func postpone(_ addresses: Set<IPAddress>, to time: Instant) {
     var moved: [Instant: Instant] = [:]
     for (address, arrival) in arrivals where addresses.contains(address) {
       guard let old = releases[address] else { continue }
-      let new = max(old, min(time, arrival + Self.patience))
+      let new = max(old, min(time, arrival + patience))
       (releases[address], moved[old]) = (new, max(new, moved[old] ?? new))
     }
     standInEnds = standInEnds.mapValues { moved[$0] ?? $0 }

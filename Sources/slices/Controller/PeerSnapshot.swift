@@ -105,9 +105,10 @@ public struct PeerSnapshot: Sendable {
         members.lazy.filter { $0.state == .alive || $0.state == .degraded }.map(\.cluster))
   }
 
-  /// Returns true if this peer has a sibling in its cluster, and hears only itself.
+  /// Returns true if this peer has a sibling in its cluster, hears only itself, and has its API server.
   func isAlone(in cluster: String) -> Bool {
-    members.count(where: \.isHeard) == 1 && members.count { $0.cluster == cluster } > 1
+    members.filter(\.isHeard).map(\.hasAPIServer) == [true]
+      && members.count { $0.cluster == cluster } > 1
   }
 
   var hasSuspects: Bool { members.contains { $0.state == .suspect } }
