@@ -22,7 +22,7 @@ public struct ClusterProbes: Sendable {
 
   /// What no node can make up for while no leader writes.
   static let staleImports =
-    "the cluster's UDP and headless Services can lead to remote Pods that have gone"
+    "the cluster's clients can get remote Pods that have gone, above all with UDP and headless Services"
 
   public init() {}
 
@@ -33,7 +33,7 @@ public struct ClusterProbes: Sendable {
       out.append(
         Finding(
           .apiServerUnreachable, "apiserver",
-          "\(cause); \(Self.staleImports); a Service that gets its first Pod still refuses some clients outside of the slice"
+          "\(cause); if no other peer reaches it, \(Self.staleImports), and a Service that gets its first Pod can refuse some clients outside of the slice"
         ))
     }
     if let missing = reviews?.filter({ !$0.isAllowed }).map(\.right), !missing.isEmpty {

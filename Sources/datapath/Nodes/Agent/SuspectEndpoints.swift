@@ -7,7 +7,7 @@ public import Slices
 /// A call without an answer makes its endpoint a suspect, and only suspects are probed. So nothing is sent while all is well.
 /// Any answer, to a call or a probe, ends the suspicion.
 public struct SuspectEndpoints: Sendable {
-  /// Ten misses take 3 s. By then a lost gateway is replaced, and working peers have acted on the exporter's own probes.
+  /// Ten misses take 3 s. In that time a lost gateway is replaced, and working peers act on the exporter's own probes.
   /// A failing endpoint gets a probe every 10 s, since every node may send them.
   public static let pace = ProbeRounds<PortProbe.Way>.Pace(period: 33, misses: 10, budget: 128)
   /// Routes choose a gateway by the ports, so one bad way must not take all probes.
