@@ -36,6 +36,12 @@ struct Outages {
     all.append(Outage(part: part, cluster: cluster, start: start, length: length))
   }
 
+  /// Returns the time at which a part last came back, without its recovery.
+  func lastReturn(of part: Part, in cluster: Int, at time: Instant) -> Instant? {
+    all.filter { $0.part == part && $0.cluster == cluster }.map { $0.start + $0.length }
+      .filter { $0 <= time }.max()
+  }
+
   /// Returns the start of an unbroken row of outages whose effect, which lasts `lag` longer, reaches `time`.
   func start(of parts: [Part], in clusters: [Int], at time: Instant, lag: Duration) -> Instant? {
     let earliest = all.filter {

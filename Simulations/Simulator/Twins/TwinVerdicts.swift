@@ -173,8 +173,9 @@ struct TwinVerdicts {
       return .allowed
     }
     if let period = unreported[route.address] {
-      // `docs/reference/health.md`: a member of a headless service counts as failing only after it has answered once.
-      let isProbed = twins.kind != .headless || answered.contains(route.address)
+      // `docs/reference/health.md`: probes cover TCP, and a headless member only after it has answered once.
+      let isProbed =
+        twins.kind == .headless ? answered.contains(route.address) : twins.kind != .datagrams
       let noticed = isProbed ? period.lowerBound + Self.probeLag : .distantFuture
       if now < min(noticed, period.upperBound) + Self.nodeLag { return .allowed }
     }
@@ -183,6 +184,12 @@ struct TwinVerdicts {
     if outage([.apiServer, .agent, .service], in: [remote]) != nil { return .allowed }
     for start in [outage([.peers], in: [remote]), outage([.gossip], in: [home, remote])] {
       if let start, now < start + Self.demotion + Self.nodeLag { return .allowed }
+    }
+    // `docs/guides/traffic.md`: a cluster that has heard no other takes all back, and demotes a silent one again.
+    if let end = rehearsal.outages.lastReturn(of: .gossip, in: home, at: now),
+      outage([.peers, .gossip], in: [remote]) != nil, now < end + Self.demotion + Self.nodeLag
+    {
+      return .allowed
     }
     // `docs/internals/nodes.md`: diversions outlive their agent by the time of their lease.
     if route.isDiverted, route.node == 0, outage([.agent]) != nil { return .allowed }
