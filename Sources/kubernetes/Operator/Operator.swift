@@ -48,6 +48,7 @@ public struct Operator: Sendable {
   private var completed: Observation?
   private var startGuard: StartGuard
   private var sliceRollout = NodeRollout()
+  private var firstTunnels = FirstTunnels()
   private var events: PendingEvents
 
   public init(_ configuration: Configuration, codec: GatewayCodec) {
@@ -206,6 +207,9 @@ public struct Operator: Sendable {
     let willReport =
       local.replicas != nil && nodes.rollout.hasAgents && objects?.isServed(.sliceGateways) == true
     local.tunnels = gateways.tunnels(observation.view, willReport: willReport, now: now.instant)
+    firstTunnels.hold(
+      &local.tunnels, of: observation.view.slices(of: configuration.cluster.cluster).map(\.name),
+      reported: gateways.reportedSlices, areNodesReady: sliceRollout.isDone, now: now.instant)
     local.serviceAddresses = services.addresses
     if objects != nil { local.importedNamespaces = Set(services.importing.keys) }
     local.reached = services.localEndpoints
@@ -404,6 +408,7 @@ public struct Operator: Sendable {
     if let end = nodes.deadline { delays.append(end - now) }
     if let delay = services.recheckAfter { delays.append(delay) }
     if let end = spreads.departures.deadline(after: now) { delays.append(end - now) }
+    if let delay = firstTunnels.recheckAfter { delays.append(delay) }
     if spreads.lacksRole { delays.append(SpreadPlanner.roleInterval) }
     if gateways.needsRecheck { delays.append(Self.gatewayInterval) }
     if intake.isWaiting, leadership.isLeader { delays.append(nextIntakeRetry - now) }

@@ -78,7 +78,7 @@ struct GatewayOperator: Sendable {
     reports.update(objects, changed: changed, now: now)
     isStarting =
       places.pods.isEmpty
-      || (isStarting && Set(currentReports.map(\.slice)) != Set(reports.all.map(\.slice)))
+      || (isStarting && Set(currentReports.map(\.slice)) != reportedSlices)
     if changed.contains(where: { affectsWorkloads($0, objects) }) || observation.hasSliceChanges
       || observation.gateway != gateway || keptLinks != plans.keptLinks
     {
@@ -154,6 +154,8 @@ struct GatewayOperator: Sendable {
 
   private var pods: Set<String> { Set(places.pods.values.map(\.name)) }
 
+  var reportedSlices: Set<String> { Set(reports.all.map(\.slice)) }
+
   private var currentReports: [SliceGatewayReport] {
     let pods = pods
     return reports.all.filter { pods.contains($0.pod) }
@@ -165,7 +167,7 @@ struct GatewayOperator: Sendable {
   ///   no tunnel yet.
   func tunnels(_ view: ClustersetView, willReport: Bool, now: Instant) -> TunnelStates {
     var out = TunnelStates()
-    let (pods, reported) = (pods, Set(reports.all.map(\.slice)))
+    let (pods, reported) = (pods, reportedSlices)
     for slice in view.slices(of: cluster).map(\.name) {
       if let clusters = reports.reachable(slice, pods: pods, now: now) {
         out.answering[slice] = clusters
