@@ -58,6 +58,8 @@ import Testing
     #expect(try probed { _, _ in } == [true])
     #expect(try probed(isDiverted: false) { _, _ in } == [])
     #expect(try probed { _, slice in slice.traffic.skipsProbes = ["shop/*"] } == [false])
+    let passive = TrafficPolicy(services: ["shop/web"], order: [.cluster("b"), .cluster("a")])
+    #expect(try probed { _, slice in slice.traffic.policies = [passive] } == [false])
     #expect(try probed { export, _ in export.answeredPorts = [] } == [false])
     #expect(try probed { export, _ in export.endpoints[0].health = .failing } == [false])
   }

@@ -45,9 +45,12 @@ struct FallbackOrder {
   }
 
   /// Nodes only stand in for the exporters' probes, so they leave alone what those do not cover or have already judged.
+  /// With an order that names clusters, such as an active and a passive database, one node must not choose for itself.
   private func mayProbe(_ choice: ServiceImport, _ port: ServicePort) -> Bool {
     let selected = selection(choice, reachability)
-    return slice.traffic.probes(service.service) && selected.tolerated < .failing
+    let order = slice.traffic.policy(for: service)?.order ?? []
+    let namesClusters = order.contains { if case .cluster = $0 { true } else { false } }
+    return !namesClusters && slice.traffic.probes(service.service) && selected.tolerated < .failing
       && selected.clusters.allSatisfy {
         $0 == reachability.local || choice.export(of: $0)?.answeredPorts.contains(port.port) == true
       }

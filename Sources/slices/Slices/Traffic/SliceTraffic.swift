@@ -19,7 +19,7 @@ public struct SliceTraffic: Hashable, Sendable {
   }
 
   /// A headless name lists all endpoints (KEP-1645), so no wildcard narrows it.
-  func policy(for service: ServiceImport) -> TrafficPolicy? {
+  public func policy(for service: ServiceImport) -> TrafficPolicy? {
     guard !policies.isEmpty else { return nil }
     let patterns = ServicePattern.all(matching: service.service).prefix(
       service.type == .headless ? 1 : 3)
