@@ -35,7 +35,7 @@ struct CapacityTracker: Sendable {
     for name in names.union(own.changed).union(deadlines.filter { $0.value <= now }.keys) {
       let exports = slice.service(name)?.exports ?? []
       var next: [String: History] = [:]
-      for export in exports where exports.count > 1 {
+      for export in exports where exports.count > 1 && !own.hasEnded(export) {
         let current = own.current(export)
         var history = histories[name]?[export.cluster] ?? History(current)
         history.observe(current, followsReplicas: slice.traffic.followsReplicas, now: now)

@@ -30,10 +30,13 @@ struct OwnCapacity: Sendable {
     }
   }
 
+  func hasEnded(_ export: ServiceExport) -> Bool {
+    export.cluster == cluster && ended.contains(export.service)
+  }
+
   /// Returns an export with the platform's present endpoints and count, if it is this cluster's.
   func current(_ export: ServiceExport) -> ServiceExport {
-    guard export.cluster == cluster, !ended.contains(export.service),
-      let own = endpoints[export.service]
+    guard export.cluster == cluster, let own = endpoints[export.service]
     else { return export }
     var out = export
     (out.endpoints, out.replicas) = (own, replicas[export.service])
