@@ -26,7 +26,7 @@ struct FilteredImports: Sendable {
   /// The exports of other clusters at the last update, keyed by slice.
   private var known: [String: [ServiceName: [ServiceExport]]] = [:]
   private var withdrawals: [Withdrawal] = []
-  /// The slices that have access filters.
+  /// The slices that have access filters, if only on a node that lags.
   private var filtered: Set<String> = []
   /// The time until which a node may enforce the rules of each slice. Nodes lag behind a change of the mode.
   private var enforcedUntil: [String: Instant] = [:]
@@ -67,6 +67,7 @@ struct FilteredImports: Sendable {
         slice.access.mode == .enforce
         ? .distantFuture : min(enforcedUntil[slice.name] ?? now, now + slice.withdrawalTime)
       enforcedUntil[slice.name] = until
+      if now < until { filtered.insert(slice.name) }
       let waits = known[slice.name] != nil && now < until && delay > .zero
       var services = known.removeValue(forKey: slice.name) ?? [:]
       for service in unfiltered.isEmpty ? [] : Array(holds[slice.name, default: [:]].keys) {
