@@ -53,7 +53,6 @@ final class SimulatedProber {
     for way in asked where workloads.answersProbe(at: way.destination.address) {
       rounds.record(.answered, of: way)
     }
-    results = ProbeResults()
-    for probe in probes { results.outcomes[probe.name] = rounds.outcome(of: probe.way) }
+    results = ProbeResults(of: probes, in: rounds)
   }
 }

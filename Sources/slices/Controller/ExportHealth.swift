@@ -17,6 +17,8 @@ struct ExportHealth: Sendable {
     var graceEnd = Instant.zero
     /// The ports at which it has answered since it became ready.
     var answered: Set<UInt16> = []
+    /// True if it was ready before this process judged it, so that only its prober knows whether it has answered.
+    var isInherited = false
     /// False until it has had traffic as a healthy endpoint.
     var hasServed = true
     var hold = Duration.zero
@@ -43,7 +45,7 @@ struct ExportHealth: Sendable {
     check = published?.check ?? ""
     (answered, silent) = (Set(published?.answeredPorts ?? []), Set(published?.silentPorts ?? []))
     for endpoint in published?.endpoints ?? [] where endpoint.ready {
-      var known = Endpoint(health: endpoint.health)
+      var known = Endpoint(health: endpoint.health, isInherited: true)
       if endpoint.health > .answering {
         (known.answered, known.hold) = (answered, Self.holds.lowerBound)
       }
@@ -123,6 +125,7 @@ struct ExportHealth: Sendable {
   ) -> Evidence {
     let ports = probes?.ports ?? [:]
     endpoint.answered.formUnion(ports.filter { $0.value == .answered }.keys)
+    if endpoint.isInherited { endpoint.answered.formUnion(probes?.lapsed ?? []) }
     if probes?.isNodeLost == true { return .bad }
     if ports.isEmpty { return answered.isEmpty ? .good : .unmeasured }
     // The members behind a headless name look each other up before they listen.

@@ -49,8 +49,7 @@ public struct PortProber {
 
   public mutating func results() -> ProbeResults {
     if let known, known.version == rounds.version { return known.results }
-    var results = ProbeResults()
-    for probe in probes { results.outcomes[probe.name] = rounds.outcome(of: probe.way) }
+    let results = ProbeResults(of: probes, in: rounds)
     known = (rounds.version, results)
     return results
   }
