@@ -21,6 +21,21 @@ def test_a_move_costs_outside_clients_no_request(lab, with_starling, way):
     assert [one for calls in requests.values() for one in calls if one.error] == []
 
 
+@pytest.mark.slow
+def test_an_ingress_controller_in_the_slice_uses_what_kube_proxy_does_not_see(lab, with_starling, namespace):
+    here = twins.Site("eu", namespace)
+    for context in ("eu", "us"):
+        front_door.start(Application(context, "web", namespace=namespace))
+    with front_door.traefik(lab.clusters["eu"], here) as address, Customer("traefik", address) as customer:
+        here.kubectl("label", "namespace", f"{namespace}-ingress",
+                     f"starling.dev/slice={read_slice()['metadata']['name']}")
+        here.kubectl("annotate", "serviceexport/web", "starling.dev/affinity=remote")
+        customer.wait_for("eu")
+        here.kubectl("annotate", "service/web", "starling.dev/span=true")
+        customer.wait_for("eu", "us")
+        assert here.items("endpointslices", "-l", "starling.dev/import=web,service.kubernetes.io/headless")
+
+
 def test_the_annotation_turns_a_refusal_into_an_answer(lab, with_starling, namespace):
     here = twins.Site("eu", namespace)
     for context, replicas in (("eu", 0), ("us", 1)):

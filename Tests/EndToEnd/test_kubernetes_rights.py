@@ -134,11 +134,12 @@ class TakenOver(unittest.TestCase):
         status, answer = self.put(who or self.peer, body)
         self.assertIn(status, (403, 422), f"{what}: {answer}")
 
-    def test_the_standby_changes_the_conditions_of_borrowed_endpoints_and_nothing_else(self):
+    def test_the_standby_switches_borrowed_endpoints_and_changes_nothing_else(self):
         standby = self.admin.acting_as("starling-names", HOME)
         path = f"apis/discovery.k8s.io/v1/namespaces/{SHOP}/endpointslices/"
         mark = {"starling.dev/yields-to": "serving"}
-        for name, labels in {"marked": mark, "unmarked": {},
+        hiding = "service.kubernetes.io/headless"
+        for name, labels in {"marked": mark | {hiding: ""}, "unmarked": {},
                              "foreign": mark | {"endpointslice.kubernetes.io/managed-by": "other"}}.items():
             body = endpoints(name, "web")
             body["metadata"]["labels"] |= labels
@@ -146,12 +147,14 @@ class TakenOver(unittest.TestCase):
         off = {"addresses": ["10.11.0.9"], "conditions": {"ready": False}}
         eventually(lambda: standby.call("PATCH", path + "unmarked?dryRun=All", {"endpoints": [off]}, MERGE)[0] == 422,
                    60, "the policy", 0.2)
-        status, answer = standby.call("PATCH", path + "marked", {"endpoints": [off]}, MERGE)
+        status, answer = standby.call("PATCH", path + "marked",
+                                      {"metadata": {"labels": {hiding: None}}, "endpoints": [off]}, MERGE)
         self.assertEqual(status, 200, answer)
         for name, patch in [("foreign", {"endpoints": [off]}), ("unmarked", {"metadata": {"labels": mark}}),
                             ("marked", {"endpoints": [off | {"addresses": ["10.11.0.8"]}]}),
                             ("marked", {"endpoints": [off | {"nodeName": "one"}]}), ("marked", {"endpoints": []}),
-                            ("marked", {"ports": [{"port": 81}]}),
+                            ("marked", {"ports": [{"port": 81}]}), ("marked", {"metadata": {"labels": {hiding: ""}}}),
+                            ("marked", {"metadata": {"labels": {"kubernetes.io/service-name": None}}}),
                             ("marked", {"metadata": {"labels": {"kubernetes.io/service-name": "other"}}})]:
             self.refused(f"{name}: {patch}", "PATCH", path + name, patch, MERGE, who=standby)
 

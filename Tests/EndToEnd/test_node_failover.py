@@ -45,6 +45,20 @@ class Failover(Case):
         before = answers()
         clusters.eventually(lambda: answers() > before, 30, "the node answers its gateway", 0.1)
 
+    def test_an_agent_says_whether_kube_proxy_is_in_use(self):
+        a, _, _ = self.sides("service")
+        a.start()
+
+        def wait_for(*uses):
+            clusters.eventually(lambda: tuple(self.status(f"a-node{n}").get("kubeProxy") for n in (0, 1)) == uses,
+                                30, f"kubeProxy is {uses}", 0.1)
+        wait_for(None, None)
+        for node, chain in zip(a.nodes, ("nat { chain KUBE-SERVICES", "kube-proxy { chain services"), strict=True):
+            node.host.check(["nft", f"table {self.family.table} {chain} {{}}; }}"])
+        wait_for(True, True)
+        a.nodes[0].host.check(["ip", "link", "add", "bpfin.cali", "type", "veth", "peer", "bpfout.cali"])
+        wait_for(None, True)
+
     def test_a_node_leaves_a_silent_cluster_while_kube_proxy_keeps_to_it(self):
         family = self.family
         a, b, both = self.sides("service")
@@ -215,6 +229,7 @@ class Failover(Case):
             becomes("answered")
             self.assertEqual(select.select([listener], [], [], 0)[0], [])
         becomes("unanswered")
+        becomes("lapsed")
         self.assertEqual(self.status("a-node0")["problem"], "")
 
 

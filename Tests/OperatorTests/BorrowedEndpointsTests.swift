@@ -113,6 +113,16 @@ import Testing
     #expect(try world.notes("web")["OutsideClientsUnserved"] != nil)
   }
 
+  @Test mutating func aFailoverWaitsForTheFirstEndpointSliceButNotForEver() throws {
+    try world.edit("web") { $0["spec"]?["selector"] = ["app": "web"] }
+    world.remove(.endpointSlices, "web-x", in: "a")
+    world.settle()
+    #expect(world.borrowed("web") == [])
+    world.wait(2_000)
+    world.settleAndRestart()
+    #expect(world.borrowed("web") == ["b", "b"])
+  }
+
   @Test mutating func aServiceForItsOwnNodeBorrowsNothing() throws {
     try world.edit("web") { $0["spec"]?["internalTrafficPolicy"] = "Local" }
     world.endpoints("web", in: "a", [])

@@ -1,10 +1,11 @@
 import Base
 import Kubernetes
-import Operator
 import Planning
 import Replication
 import Slices
 import Testing
+
+@testable import Operator
 
 /// Clusters with objects, and the registers that they share: exports are published, imports are
 /// planned and carried out, until nothing is left to do.
@@ -14,6 +15,7 @@ struct MCSWorld {
   var allocators: [String: [String: AddressAllocator]] = [:]
   var reachable: [String: Set<String>] = [:]
   var drained: Set<String> = []
+  var hasKubeProxy = false
   var consent = ExportReader.Consent.all
   var milliseconds: UInt64 = 1_790_000_000_000
   var now: WallTime { WallTime(milliseconds: milliseconds) }
@@ -225,6 +227,7 @@ struct MCSWorld {
     // The full pass planned on the view before its own writes.
     var complete = ClustersetView()
     complete.rebuild(from: registers)
+    planner.hasKubeProxy = hasKubeProxy
     let found = planner.plan(
       observed, view, reachability: ["blue": reachability], refusals: [:], now: now)
     let full = ObjectDiffer.actions(

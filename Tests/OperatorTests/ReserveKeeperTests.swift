@@ -14,6 +14,7 @@ import Testing
 
   init() throws {
     world = try MCSWorld.withOrdinaryNames()
+    world.hasKubeProxy = true
     label([:])
     for cluster in ["b", "a"] { world.export("web", in: cluster) }
     world.settle()
@@ -82,6 +83,19 @@ import Testing
     #expect(world.borrowed("web") == [])
     world.settleAndRestart()
     #expect(world.borrowed("web") == (kind == "span" && isDrained ? ["b"] : []))
+  }
+
+  @Test(arguments: [false, true])
+  mutating func itShowsKubeProxyWhatOnlyMeshesSaw(isDrained: Bool) throws {
+    try world.annotate("web", span: "true")
+    if isDrained { world.drained = ["a"] }
+    world.settle()
+    for (pods, isHidden) in [([Self.draining], true), ([], false)] {
+      try setPods(pods)
+      runStandby()
+      #expect(world.borrowedSlices("web").map(\.isHiddenFromProxy) == [isHidden])
+    }
+    #expect(world.borrowed("web") == ["b"])
   }
 
   @Test mutating func aStandInYieldsToTheOwnersPods() {

@@ -73,7 +73,7 @@ def wait_until_borrowed(site: twins.Site) -> None:
 
 
 @contextlib.contextmanager
-def _traefik(cluster: Cluster, site: twins.Site) -> Iterator[str]:
+def traefik(cluster: Cluster, site: twins.Site) -> Iterator[str]:
     """Runs Traefik with its defaults, in a namespace outside of the slice. Yields the address of its load balancer."""
     node, home = cluster.control_plane, twins.Site(site.context, f"{site.namespace}-ingress")
     if not node.file("/opt/traefik").exists():
@@ -157,7 +157,7 @@ def there_and_back(clusters: Sequence[Cluster], way: str, with_traefik: bool = T
         if with_traefik:
             if way == "plain":
                 here.kubectl("annotate", "service/web", "traefik.ingress.kubernetes.io/service.nativelb=true")
-            addresses["traefik"] = stack.enter_context(_traefik(clusters[0], here))
+            addresses["traefik"] = stack.enter_context(traefik(clusters[0], here))
         customers = [stack.enter_context(Customer(*one)) for one in addresses.items()]
 
         def wait_for(*places: str) -> None:

@@ -545,11 +545,12 @@ spec:
         && object.endpoints.map(one, one.addresses) == oldObject.endpoints.map(one, one.addresses)
         && object.endpoints.all(one, dyn(one).all(k, k in ['addresses', 'conditions']))
         && object.?ports == oldObject.?ports
-        && object.metadata.?labels == oldObject.metadata.?labels
+        && object.metadata.labels.all(k, oldObject.metadata.labels[?k] == object.metadata.labels[?k])
+        && oldObject.metadata.labels.all(k, k in object.metadata.labels || k == 'service.kubernetes.io/headless')
         && object.metadata.?annotations == oldObject.metadata.?annotations
         && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
         && object.metadata.?finalizers == oldObject.metadata.?finalizers
-      message: the standby changes the conditions of borrowed endpoints and nothing else
+      message: the standby turns borrowed endpoints on and off, and changes nothing else
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -26,7 +26,11 @@ struct ProxiedService: Equatable, CustomStringConvertible {
     clusterIP = service.spec["clusterIP"]?.address
     // `endpointslicecache.go`: ports match by name and protocol, and an absent `ready` or `serving` is true.
     let port = service.spec["ports"]?.array?.first
-    let endpoints = slices.filter { slice in
+    // `cmd/kube-proxy/app/server.go`: its watch leaves out the objects with this label.
+    let watched =
+      clusterIP == nil
+      ? slices : slices.filter { $0.labels["service.kubernetes.io/headless"] == nil }
+    let endpoints = watched.filter { slice in
       (slice.json["ports"]?.array ?? []).contains {
         $0["name"] == port?["name"] && $0["protocol"] == port?["protocol"]
       }

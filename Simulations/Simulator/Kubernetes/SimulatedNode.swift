@@ -164,6 +164,7 @@ final class SimulatedNode {
   private func acknowledge(then done: @escaping () -> Void) {
     site.after(site.delay(upTo: .milliseconds(100))) { [self] in
       var acknowledgement = NodeAcknowledgement(generation: applied?.generation)
+      acknowledgement.hasKubeProxy = true
       if !prober.results.outcomes.isEmpty { acknowledgement.probes = prober.results.json }
       server.patch(network, ["status": acknowledgement.patch])
       site.after(.milliseconds(400), done)

@@ -190,6 +190,16 @@ public struct NFTable: Hashable, Sendable {
   public var setListing: [UInt8] { dump(.getSet) }
   public var ruleListing: [UInt8] { dump(.getRule) }
 
+  /// Returns a request for each of the families `ip` and `ip6`, which fails unless another program has this chain.
+  public static func lookups(ofChain chain: String, in table: String) -> [[UInt8]] {
+    [2, 10].map { (family: UInt8) in
+      var message = NFMessage.getChain.message(flags: NetlinkNumbers.acknowledge, family: family)
+      message.attribute(1, text: table)
+      message.attribute(3, text: chain)
+      return message.bytes
+    }
+  }
+
   /// Returns the request whose replies `keys` reads.
   public func elementListing(of set: String) -> [UInt8] {
     var message = NFMessage.getElement.message(flags: NetlinkNumbers.dump)

@@ -77,8 +77,10 @@ actor NodeAcknowledger {
 
   /// The agent may leave this node for good. No change should wait for it then, and its last report no longer holds.
   func withdraw() async {
-    guard written != nil else { return }
-    var status = NodeAcknowledgement(generation: nil).patch
+    guard let written else { return }
+    var last = NodeAcknowledgement(generation: nil)
+    last.hasKubeProxy = written.hasKubeProxy
+    var status = last.patch
     status["conditions"] = .null
     _ = await patch(status)
   }
@@ -97,7 +99,7 @@ actor NodeAcknowledger {
     guard applied != nil || !status.problem.isEmpty || !readsTables else { return nil }
     var now = NodeAcknowledgement(
       generation: applied ?? 0, unserved: status.unserved, readsTables: readsTables)
-    if readsTables { now.probes = probes }
+    if readsTables { (now.probes, now.hasKubeProxy) = (probes, status.hasKubeProxy) }
     if !status.problem.isEmpty, let newest = pending.last, newest.digest != status.document {
       for slice in slices { now.unserved[slice] = status.problem }
     }

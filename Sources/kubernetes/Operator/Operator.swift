@@ -278,6 +278,7 @@ public struct Operator: Sendable {
     services.hasCurrentNodes =
       !nodes.hasOlderAgents && objects.isServed(.nodeTables)
       && home?.annotations[ObjectNames.nodeCopies] == nil
+    services.hasKubeProxy = nodes.hasKubeProxy
     spreads.giveNotice(
       of: plan.scaleOrders, objects, mayWrite: leadership.mayWrite, now: now.instant)
     services.departing = spreads.departures.services(now: now.instant)

@@ -35,6 +35,7 @@ struct NodeAgent: ~Copyable {
   private var refusal = ""
   private var lastProblem = ""
   private var firewallProblem = ""
+  private var hasKubeProxy = KubeProxy.isInUse
   /// The last failures of the steps without which slices still work, keyed by their consequence.
   private var shortcomings: [String: String] = [:]
   private var conflict = ""
@@ -79,7 +80,10 @@ struct NodeAgent: ~Copyable {
       let isCheck = ticks % Self.ticksPerCheck == 0
       if isCheck {
         countAccess()
-        if document?.role == .node { firewallProblem = (try? kernel?.firewallProblem()) ?? "" }
+        if document?.role == .node {
+          firewallProblem = (try? kernel?.firewallProblem()) ?? ""
+          hasKubeProxy = KubeProxy.isInUse
+        }
       }
       if isDirty || isCheck { pass(isCheck: isCheck) }
       report()
@@ -95,6 +99,7 @@ struct NodeAgent: ~Copyable {
       unserved: unserved, document: digestInForce, access: accessCounts)
     senses.describe(in: &status)
     status.countingProblem = connections.problem
+    status.hasKubeProxy = hasKubeProxy
     let isNew = status != reported
     guard isNew || (!onlyNews && ticks % Self.ticksPerCheck == 0) else { return }
     do {

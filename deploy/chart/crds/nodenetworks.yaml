@@ -146,9 +146,10 @@ spec:
                 connectionKey: {description: The SHA-256 of the secret with which the node's feed sends counts of connections to the peers., type: string, maxLength: 64}
                 connectionProblem: {description: Why the node's connections are not counted., type: string, maxLength: 512}
                 observedGeneration: {description: The generation that is in force on the node; 0 if the agent has applied none., type: integer, format: int64, minimum: 0}
+                kubeProxy: {description: True if the agent has found that kube-proxy translates the calls of the node's Pods., type: boolean}
                 tableGeneration: {description: Equal to observedGeneration while the node's feed reads NodeTables., type: integer, format: int64, minimum: 0}
                 probes:
-                  description: "The exported TCP ports by the outcome of their probes, as the endpoint's slice address and the Service's port."
+                  description: "The exported TCP ports by the outcome of their probes, as the endpoint's slice address and the Service's port. The list lapsed has the unanswered ones that have answered before."
                   type: object
                   additionalProperties: {type: array, maxItems: 2048, items: {type: string, maxLength: 72}}
                 unserved:

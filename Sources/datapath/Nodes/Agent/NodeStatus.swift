@@ -16,6 +16,8 @@ public struct NodeStatus: Hashable, Sendable {
   public var probes = ProbeResults()
   /// The reason why connections are not counted.
   public var countingProblem: String?
+  /// Whether kube-proxy translates the calls of the node's Pods.
+  public var hasKubeProxy = false
   /// See `NodeProbes.lost`.
   public var lostNodes: [String: [IPAddress]] = [:]
 
@@ -46,6 +48,7 @@ public struct NodeStatus: Hashable, Sendable {
       problem: json["problem"]?.string ?? "", unserved: json["unserved"]?.texts ?? [:],
       document: json["document"]?.string ?? "", access: json["access"])
     countingProblem = json["countingProblem"]?.string
+    hasKubeProxy = json["kubeProxy"] == true
     probes = ProbeResults(json: json["probes"] ?? .null)
     for slice in json["lostNodes"]?.members ?? [] {
       lostNodes[slice.name] = (slice.value.array ?? []).compactMap { IPAddress($0.string ?? "") }
@@ -58,6 +61,7 @@ public struct NodeStatus: Hashable, Sendable {
       "problem": .string(problem), "unserved": .texts(unserved), "document": .string(document),
       "access": access, "probes": probes.outcomes.isEmpty ? nil : probes.json,
       "countingProblem": countingProblem.map(JSON.string),
+      "kubeProxy": hasKubeProxy ? true : nil,
       "lostNodes": lost.isEmpty ? nil : .object(lost),
     ])
   }

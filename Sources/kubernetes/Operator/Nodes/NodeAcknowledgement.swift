@@ -11,6 +11,8 @@ public struct NodeAcknowledgement: Hashable, Sendable {
   public var readsTables: Bool
   /// The agent's `ProbeResults`; `nil` if it probes nothing.
   public var probes: JSON?
+  /// Whether kube-proxy translates the calls of the node's Pods. It outlasts the agent, whose restart must change no Service.
+  public var hasKubeProxy = false
 
   public init(generation: Int64?, unserved: [String: String] = [:], readsTables: Bool = true) {
     self.readsTables = readsTables && generation != nil
@@ -24,6 +26,7 @@ public struct NodeAcknowledgement: Hashable, Sendable {
     self.init(
       generation: generation, readsTables: network.status["tableGeneration"]?.integer == generation)
     if readsTables, network.status["probes"]?.members != nil { probes = network.status["probes"] }
+    hasKubeProxy = network.status["kubeProxy"] == true
     for entry in network.status["unserved"]?.array ?? [] {
       if let slice = entry["slice"]?.string { unserved[slice] = entry["reason"]?.string ?? "" }
     }
@@ -38,6 +41,7 @@ public struct NodeAcknowledgement: Hashable, Sendable {
       "observedGeneration": generation.map(JSON.integer) ?? .null,
       "tableGeneration": generation.flatMap { readsTables ? .integer($0) : nil } ?? .null,
       "unserved": entries.isEmpty ? .null : .array(entries), "probes": probes ?? .null,
+      "kubeProxy": hasKubeProxy ? true : .null,
     ]
   }
 

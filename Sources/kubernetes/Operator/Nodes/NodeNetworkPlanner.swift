@@ -81,6 +81,7 @@ public struct NodeNetworkPlanner: Sendable {
 
   /// True if a node agent is of an earlier release.
   var hasOlderAgents: Bool { !layout.pods.olderAgents.isEmpty }
+  var hasKubeProxy: Bool { written.hasKubeProxy }
 
   /// The outstanding requests for NodeTables.
   var tableActions: TableActions { isStale ? TableActions() : path.actions }

@@ -11,6 +11,12 @@ struct WrittenNetworks: Sendable {
   private var references: [String: Int] = [:]
   /// The objects whose agent has left slices out.
   private var failing: Set<String> = []
+  /// The nodes whose agent has found kube-proxy in use, and those whose agent has not.
+  private var proxied: Set<String> = []
+  private var unproxied: Set<String> = []
+
+  /// True if at least half of the agents find kube-proxy in use. A node that has just booted can say either.
+  var hasKubeProxy: Bool { proxied.count >= max(1, unproxied.count) }
 
   subscript(place: String, slice: String) -> SlicePart? { parts[place]?.first { $0.name == slice } }
 
@@ -32,6 +38,13 @@ struct WrittenNetworks: Sendable {
         failing.insert(key.name)
       } else {
         failing.remove(key.name)
+      }
+      proxied.remove(key.name)
+      unproxied.remove(key.name)
+      if network?.acknowledgement.hasKubeProxy == true {
+        proxied.insert(key.name)
+      } else if network?.acknowledgement.generation != nil {
+        unproxied.insert(key.name)
       }
     }
     return hasMoved

@@ -26,8 +26,11 @@ struct BorrowedEndpoints {
     var gateways: [String: [IPEndpoint]]?
     /// See `ServicePlanner.hasCurrentNodes`.
     var hasCurrentNodes = true
+    var hasKubeProxy = false
     /// See `Departures`.
     var isDeparting = false
+    /// True if the Service's own Pods are not known yet. Nothing is listed in their place.
+    var awaitsPods = false
   }
 
   /// An endpoint of another cluster, or a gateway.
@@ -56,6 +59,9 @@ struct BorrowedEndpoints {
   /// The exports of other clusters, with the endpoints in the Service's families.
   private let remote: [ServiceExport]
   private var backends: [IPAddress: Backend] = [:]
+  /// True if kube-proxy does not see `backends`. It then gets `flowHolders`, so that it keeps diverted UDP flows.
+  private var isHidden = false
+  private var flowHolders: [IPAddress: Backend] = [:]
 
   private var cluster: String { input.reachability.local }
   private var name: ServiceName { input.imported.service }
@@ -76,9 +82,10 @@ struct BorrowedEndpoints {
     if input.own.isHeadless {
       planHeadless()
     } else if input.own.internalTrafficPolicy != "Local" {
+      isHidden = mayHide
       for index in ports.indices { planPort(index) }
       if sharesLoad, !isRouted, !hasDoor, !backends.isEmpty {
-        statements.insert(OutsideClients.sharedLoad(of: input.own))
+        statements.insert(OutsideClients.sharedLoad(of: input.own, isHidden: isHidden))
       }
     } else {
       decision.isNodeLocal = true
@@ -203,13 +210,24 @@ struct BorrowedEndpoints {
     return mode == "true" || mode == "strict"
   }
 
-  /// True if diversions take effect. Feeds pass on only those of labelled namespaces, and Istio's proxies call ready
-  /// endpoints instead of the ClusterIP.
+  /// True if nodes divert the calls to the ClusterIP. Feeds pass on only the diversions of labelled namespaces.
+  private var hasDivertingNodes: Bool {
+    input.gateways == nil && !isRouted && !isProxyReplaced
+      && namespaceLabels[ObjectNames.slice] == input.slice.name
+  }
+
+  /// True if diversions reach the slice's clients. Istio's proxies call ready endpoints instead of the ClusterIP.
   private var canDivert: Bool {
     let labels = namespaceLabels
-    let hasMesh = labels["istio-injection"] == "enabled" || labels["istio.io/rev"] != nil
-    return input.gateways == nil && !isRouted && !isProxyReplaced && !hasMesh
-      && labels[ObjectNames.slice] == input.slice.name
+    return hasDivertingNodes && labels["istio-injection"] != "enabled"
+      && labels["istio.io/rev"] == nil
+  }
+
+  /// True if only meshes and ingress controllers need the endpoints that `span=true` lists. kube-proxy would give them to
+  /// callers outside of the slice too. A program in its place obeys the same label, and needs them for lack of diversions.
+  private var mayHide: Bool {
+    sharesLoad && !hasDoor && hasDivertingNodes && input.hasCurrentNodes && input.hasKubeProxy
+      && ports.indices.allSatisfy { !ownTargets($0) { $0.isReady || $0.isDraining }.isEmpty }
   }
 
   /// True if a reserve may stand beside ready Pods.
@@ -231,13 +249,14 @@ struct BorrowedEndpoints {
 
   /// A Pod exits before its kubelet reports that, so the slice's clients have to leave it while it terminates.
   private var precedence: ReserveKeeper.Precedence {
-    canDivert || input.own.isReachedFromOutside ? .serving : .ready
+    canDivert || isHidden || input.own.isReachedFromOutside ? .serving : .ready
   }
 
-  /// True if a `ReserveKeeper` may switch the endpoints: none is ready beside an own Pod, and some client cannot use them.
+  /// True if a `ReserveKeeper` may switch the endpoints: kube-proxy has none ready beside an own Pod, and some client cannot use them.
   private var yields: Bool {
     !input.own.isHeadless
-      && (!sharesLoad || (!isRouted && !hasDoor && !ownEndpoints.contains(where: \.ready)))
+      && (!sharesLoad || isHidden
+        || (!isRouted && !hasDoor && !ownEndpoints.contains(where: \.ready)))
   }
 
   private mutating func planPort(_ index: Int) {
@@ -261,7 +280,7 @@ struct BorrowedEndpoints {
       let successors = targets(of: next, among: exports, port)
       for target in successors { add(target, index, as: takesOver ? .ready : spare) }
       if !ready.isEmpty, canStandBy(next, for: port) { replacements = successors }
-    } else if !selected.isEmpty, input.own.isReachedFromOutside,
+    } else if !selected.isEmpty, !input.awaitsPods, input.own.isReachedFromOutside,
       !sharesLoad || input.own.object.spec["externalTrafficPolicy"] == "Local"
     {
       statements.insert(OutsideClients.unserved(by: input.own))
@@ -271,6 +290,9 @@ struct BorrowedEndpoints {
     // Cilium has no flows to keep, and some of its releases choose any endpoint that serves (`ParseEndpointSliceV1`).
     for target in holders where port.transport == "UDP" && !isProxyReplaced {
       add(target, index, as: .held)
+      guard isHidden else { continue }
+      flowHolders[target.address, default: Backend(address: target.address, listing: .held)].ports[
+        index] = target.port
     }
     let localShare = current.shares.first { $0.cluster == cluster }?.count ?? 0
     diversions += divert(port, from: own, keeping: localShare, to: selected, holders: holders)
@@ -309,13 +331,14 @@ struct BorrowedEndpoints {
       let isLasting = affinitySeconds != nil && !input.own.isStandIn
       guard !far.isEmpty || (isLasting && !near.isEmpty) else { return nil }
       let kept = holders.filter { isLasting && $0.address.family == address.family }
+      let isProxied = sharesLoad && !isHidden
       let permille = Diversion.permille(
-        selected: (share, far.count), listed: (near.count, sharesLoad ? far.count : 0))
+        selected: (share, far.count), listed: (near.count, isProxied ? far.count : 0))
       return Diversion(
         slice: input.slice.name, address: address, transport: transport, port: number,
         permille: near.isEmpty ? 1000 : permille,
         affinitySeconds: affinitySeconds, targets: far, holders: kept.sorted(),
-        local: sharesLoad && !hasDoor && !far.isEmpty ? near : [], isHandover: near.isEmpty,
+        local: isProxied && !hasDoor && !far.isEmpty ? near : [], isHandover: near.isEmpty,
         isOnlyForSessions: isLasting && (near.isEmpty || far.isEmpty))
     }
   }
@@ -414,15 +437,24 @@ struct BorrowedEndpoints {
     ]
   }
 
-  /// One object has ready and reserve endpoints, so that kube-proxy never sees an endpoint as both.
   private var endpointSlices: [DesiredObject] {
+    var labels = labels.merging([ObjectNames.serviceName: name.name]) { $1 }
+    if yields { labels[ObjectNames.yieldsTo] = precedence.rawValue }
+    let marked = labels.merging([K8s.EndpointSlice.flowsLabel: "true"]) { $1 }
+    let flows = endpointSlices(of: flowHolders, stem: "starling-flows", labels: marked)
+    if isHidden { labels[K8s.EndpointSlice.hidingLabel] = "" }
+    return flows + endpointSlices(of: backends, stem: "starling", labels: labels)
+  }
+
+  /// One object has ready and reserve endpoints, so that kube-proxy never sees an endpoint as both.
+  private func endpointSlices(
+    of backends: [IPAddress: Backend], stem: String, labels: [String: String]
+  ) -> [DesiredObject] {
     let kinds = Dictionary(grouping: backends.values.sorted { $0.address < $1.address }) {
       let ports = $0.ports.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
       return ($0.address.family == .v4 ? "4-" : "6-")
         + String(StableHash.of(ports.joined(separator: ",")), radix: 36)
     }
-    var labels = labels.merging([ObjectNames.serviceName: name.name]) { $1 }
-    if yields { labels[ObjectNames.yieldsTo] = precedence.rawValue }
     return kinds.sorted { $0.key < $1.key }.flatMap { kind, backends in
       let entries = backends[0].ports.sorted { $0.key < $1.key }.map { index, number in
         JSON.object([
@@ -431,8 +463,8 @@ struct BorrowedEndpoints {
           "appProtocol": ports[index].appProtocol.map { .string($0) },
         ])
       }
-      let prefix = "\(name.name)-starling-\(kind)-"
-      let listed = backends.filter { $0.listing != .withheld }
+      let prefix = "\(name.name)-\(stem)-\(kind)-"
+      let listed = backends.filter { $0.listing != .withheld && !input.awaitsPods }
       return input.parts.divide(listed, prefix: prefix, address: \.address).map { key, part in
         DesiredObject(
           .endpointSlices, key, labels: labels,

@@ -1,4 +1,5 @@
 internal import Base
+internal import Kubernetes
 
 /// How a borrowed endpoint appears in the EndpointSlices. The sources are in kubernetes/kubernetes, `pkg/proxy`.
 enum BorrowedListing: Comparable {
@@ -21,4 +22,14 @@ enum BorrowedListing: Comparable {
       "terminating": self == .held ? nil : .bool(self != .ready),
     ])
   }
+}
+
+extension K8s.EndpointSlice {
+  /// kube-proxy does not watch an EndpointSlice with this label, whatever its Service is (kubernetes/kubernetes,
+  /// `noHeadlessEndpoints` in `cmd/kube-proxy/app/server.go`). Programs that also serve headless Services have to read it.
+  static let hidingLabel = "service.kubernetes.io/headless"
+  /// Marks the copy of hidden endpoints by which kube-proxy keeps their UDP flows.
+  static let flowsLabel = "starling.dev/holds-flows"
+
+  var isHiddenFromProxy: Bool { labels[Self.hidingLabel] != nil }
 }

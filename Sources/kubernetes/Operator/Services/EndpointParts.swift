@@ -51,6 +51,16 @@ struct EndpointParts {
       written.flatMap { K8s.EndpointSlice($0).endpoints }.filter(\.isReady).compactMap(\.address))
   }
 
+  /// True if kube-proxy has a ready borrowed endpoint under the service's ordinary name.
+  var hasFailedOver: Bool {
+    index.made(for: service).contains { id in
+      guard id.type == .endpointSlices, let part = objects.get(K8s.EndpointSlice.self, id.key)
+      else { return false }
+      return part.labels[ObjectNames.serviceName] == service.name && !part.isHiddenFromProxy
+        && part.endpoints.contains(where: \.isReady)
+    }
+  }
+
   /// Returns the number of the existing EndpointSlice that lists each address.
   private func partNumbers(ofObjectsNamed prefix: String) -> [IPAddress: Int] {
     var out: [IPAddress: Int] = [:]

@@ -5,7 +5,7 @@ internal import NodeObjects
 /// Finds the requests that must not wait: until they are sent, clients call an endpoint that may be dead, or find none.
 enum EndpointRemoval {
   /// Returns true if the requests for one service take an endpoint that is ready, or serves, out of its EndpointSlices,
-  /// or make its reserve ready.
+  /// or make its reserve ready, also if that is only for kube-proxy.
   static func isAmong(
     _ actions: [ObjectDiffer.Action], for desired: [DesiredObject], _ objects: ClusterObjects
   ) -> Bool {
@@ -14,7 +14,13 @@ enum EndpointRemoval {
         return false
       }
       let old = addresses(in: written)
-      let new = addresses(in: desired.first { $0.id == action.id }?.object)
+      let wanted = desired.first { $0.id == action.id }?.object
+      if let wanted,
+        K8s.EndpointSlice(wanted).isHiddenFromProxy != K8s.EndpointSlice(written).isHiddenFromProxy
+      {
+        return true
+      }
+      let new = addresses(in: wanted)
       let failsOver =
         old.ready.isEmpty && !new.ready.isEmpty && written.labels[ObjectNames.yieldsTo] != nil
       return failsOver || !old.ready.isSubset(of: new.ready)

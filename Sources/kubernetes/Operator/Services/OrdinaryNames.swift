@@ -13,6 +13,9 @@ struct OrdinaryNames: Sendable {
   private static let attemptMilliseconds: UInt64 = 250
 
   /// What a pass knows about one service.
+  /// How long a failover waits for a Service's first EndpointSlice, in case their controller is down.
+  private static let listingMilliseconds: UInt64 = 2_000
+
   struct Input {
     var parts: EndpointParts
     /// The slice of the service's namespace; `nil` if the namespace takes no part.
@@ -24,6 +27,7 @@ struct OrdinaryNames: Sendable {
     var isFirst: Bool
     /// See `ServicePlanner.hasCurrentNodes`.
     var hasCurrentNodes = true
+    var hasKubeProxy = false
     /// See `Departures`.
     var isDeparting = false
 
@@ -67,6 +71,8 @@ struct OrdinaryNames: Sendable {
   /// The addresses of stand-ins. They have a budget of their own, so that they take none from imports.
   private var shares = AddressShares()
   private var memories: [ServiceName: Memory] = [:]
+  /// The time since which each Service with a selector has had no EndpointSlice of its own.
+  private var unlistedSince: [ServiceName: UInt64] = [:]
   /// The times at which plans change by themselves.
   private var deadlines: [ServiceName: UInt64] = [:]
   /// The hostnames that other clusters have in each spanning headless Service.
@@ -161,8 +167,9 @@ struct OrdinaryNames: Sendable {
     // A Service that a truncated store lacks may exist.
     if have?.isTerminating ?? !input.parts.objects.isComplete(.services) { plan.action = nil }
 
+    let awaitsPods = awaitsPods(input)
     if let imported, let own = standIn.map({ K8s.Service($0.object) }) ?? borrower(have, input) {
-      borrow(for: own, imported, input, into: &plan, &notes)
+      borrow(for: own, imported, input, awaitsPods: awaitsPods, into: &plan, &notes)
     }
     if isAllowed { notes.holdsName() }
     notes.checkSettings(obstacle: obstacle(input))
@@ -230,7 +237,7 @@ struct OrdinaryNames: Sendable {
     guard let start = memories[name]?.takenAt,
       (start..<start + Self.graceMilliseconds).contains(now)
     else { return nil }
-    deadlines[name] = start + Self.graceMilliseconds
+    deadlines[name] = min(deadlines[name] ?? .max, start + Self.graceMilliseconds)
     return have
   }
 
@@ -277,9 +284,24 @@ struct OrdinaryNames: Sendable {
     input.slice?.network?.overlay == SliceOverlay.none ? nil : input.planning.gateways
   }
 
+  /// Returns true if the Service may have Pods that Kubernetes has not listed yet. One without Pods gets an empty
+  /// EndpointSlice (`reconcileByAddressType` in k8s.io/endpointslice).
+  private mutating func awaitsPods(_ input: Input) -> Bool {
+    let (name, parts) = (input.name, input.parts)
+    let since = min(unlistedSince.removeValue(forKey: name) ?? input.now, input.now)
+    guard input.imported != nil, input.have?.hasSelector == true,
+      parts.index.endpointSlices(of: name, in: parts.objects).isEmpty, !parts.hasFailedOver
+    else { return false }
+    unlistedSince[name] = since
+    let end = since + Self.listingMilliseconds
+    if input.now < end { deadlines[name] = end }
+    return input.now < end
+  }
+
   /// Plans the borrowed endpoints.
   private mutating func borrow(
-    for own: K8s.Service, _ imported: ServiceImport, _ input: Input, into plan: inout Plan,
+    for own: K8s.Service, _ imported: ServiceImport, _ input: Input, awaitsPods: Bool,
+    into plan: inout Plan,
     _ notes: inout NameNotes
   ) {
     let planning = input.planning
@@ -304,7 +326,8 @@ struct OrdinaryNames: Sendable {
         own: own, imported: imported, slice: slice, reachability: reachability,
         owner: ObjectID(planning.imports, own.key), parts: input.parts,
         gateways: gateways?.targets(of: input.gatewayImports),
-        hasCurrentNodes: input.hasCurrentNodes, isDeparting: input.isDeparting))
+        hasCurrentNodes: input.hasCurrentNodes, hasKubeProxy: input.hasKubeProxy,
+        isDeparting: input.isDeparting, awaitsPods: awaitsPods))
     (plan.desired, plan.diversions, plan.door) = (
       borrowed.desired, borrowed.diversions, borrowed.door
     )

@@ -26,11 +26,12 @@ enum OutsideClients {
       service.object, .services, isWarning: true, reason: "FrontDoorLimited", note: note)
   }
 
-  static func sharedLoad(of service: K8s.Service) -> EventRecorder.Statement {
-    EventRecorder.Statement(
+  static func sharedLoad(of service: K8s.Service, isHidden: Bool) -> EventRecorder.Statement {
+    let client = isHidden ? "a mesh or an ingress controller" : "any client"
+    return EventRecorder.Statement(
       service.object, .services, reason: "RemoteEndpoints",
       note:
-        "with \(ObjectNames.span)=true, any client can get an endpoint in another cluster, which only Pods of the "
+        "with \(ObjectNames.span)=true, \(client) can get an endpoint in another cluster, which only Pods of the "
         + "slice reach. If the Service has other clients, export it without the annotation, or give it a front door"
     )
   }

@@ -4,7 +4,7 @@ internal import Slices
 
 /// The standby's part in failover: it turns borrowed endpoints on when a Service loses its last Pod, and off at its first.
 ///
-/// It acts only if no peer has, needs no slice state, and changes nothing but conditions. It cannot undo a peer's later
+/// It acts only if no peer has, needs no slice state, and changes no address. It cannot undo a peer's later
 /// decision: one watch brings the own and the borrowed EndpointSlices in order, and each request names a resource version.
 public struct ReserveKeeper: Sendable {
   /// The values of the label `ObjectNames.yieldsTo`: the own endpoints beside which borrowed ones must not be ready.
@@ -26,6 +26,7 @@ public struct ReserveKeeper: Sendable {
     let labels = [
       ObjectNames.serviceName, ObjectNames.managedBy, ObjectNames.endpointSliceManager,
       ObjectNames.yieldsTo, DerivedEndpoints.importLabel, MCS.sourceClusterLabel,
+      K8s.EndpointSlice.hidingLabel, K8s.EndpointSlice.flowsLabel,
     ]
     configuration.keeps =
       [["addressType"], ["ports"], ["endpoints"]] + labels.map { ["metadata", "labels", $0] }
@@ -73,30 +74,40 @@ public struct ReserveKeeper: Sendable {
     return out
   }
 
-  private static func correction(
-    of borrowed: K8s.EndpointSlice, beside own: [K8s.EndpointSlice], mayTurnOn: Bool
-  ) -> ObjectDiffer.Action? {
-    guard
-      let precedence = borrowed.labels[ObjectNames.yieldsTo].flatMap({ Precedence(rawValue: $0) })
-    else { return nil }
+  /// Returns true if an own endpoint comes before the borrowed ones, by their label.
+  static func hasToYield(_ borrowed: K8s.EndpointSlice, to own: [K8s.EndpointSlice]) -> Bool {
+    guard let precedence = precedence(of: borrowed) else { return false }
     let ports = (borrowed.object.json["ports"]?.array ?? []).map { $0["name"]?.string ?? "" }
-    let isServed = own.contains { part in
+    return own.contains { part in
       ports.contains { part.port(named: $0)?.number != nil }
         && part.endpoints.contains { $0.address != nil && precedence.includes($0) }
     }
-    guard isServed || mayTurnOn else { return nil }
+  }
+
+  private static func precedence(of borrowed: K8s.EndpointSlice) -> Precedence? {
+    borrowed.labels[ObjectNames.yieldsTo].flatMap { Precedence(rawValue: $0) }
+  }
+
+  private static func correction(
+    of borrowed: K8s.EndpointSlice, beside own: [K8s.EndpointSlice], mayTurnOn: Bool
+  ) -> ObjectDiffer.Action? {
+    let (isServed, isHidden) = (hasToYield(borrowed, to: own), borrowed.isHiddenFromProxy)
+    guard precedence(of: borrowed) != nil, isServed ? !isHidden : mayTurnOn else { return nil }
     let listing: BorrowedListing = isServed ? .dormant : .ready
     let written = borrowed.object.json["endpoints"]?.array ?? []
     var wanted = written
+    // Of two entries for one endpoint kube-proxy takes either (`addEndpoints` in `pkg/proxy/endpointslicecache.go`).
+    let mayHaveCopy = isHidden || borrowed.labels[K8s.EndpointSlice.flowsLabel] != nil
     for (place, endpoint) in borrowed.endpoints.enumerated()
-    where isServed ? endpoint.isReady : endpoint.isTerminating {
+    where isServed ? endpoint.isReady : endpoint.isTerminating || mayHaveCopy {
       wanted[place]["conditions"] = listing.conditions
     }
-    guard wanted != written else { return nil }
+    guard wanted != written || (isHidden && !written.isEmpty) else { return nil }
     let (id, version) = (ObjectID(.endpointSlices, borrowed.key), borrowed.object.resourceVersion)
-    let patch: JSON = [
+    var patch: JSON = [
       "metadata": ["resourceVersion": .string(version)], "endpoints": .array(wanted),
     ]
+    if isHidden { patch["metadata"]?["labels"] = [K8s.EndpointSlice.hidingLabel: .null] }
     return ObjectDiffer.Action(
       id: id, kind: .update, request: .mergePatch(id, patch), resourceVersion: version)
   }

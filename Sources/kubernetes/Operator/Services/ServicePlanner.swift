@@ -81,6 +81,11 @@ public struct ServicePlanner: Sendable {
     didSet { if hasCurrentNodes != oldValue { dirty.formUnion(entries.keys) } }
   }
 
+  /// See `WrittenNetworks.hasKubeProxy`.
+  var hasKubeProxy = false {
+    didSet { if hasKubeProxy != oldValue { dirty.formUnion(entries.keys) } }
+  }
+
   /// See `Departures.services`.
   var departing: Set<ServiceName> = [] {
     didSet { dirty.formUnion(departing.symmetricDifference(oldValue)) }
@@ -429,7 +434,7 @@ public struct ServicePlanner: Sendable {
         parts: EndpointParts(service: service, objects: objects, index: index),
         slice: importing[service.namespace].flatMap { view.slices[$0] }, planning: input,
         gatewayImports: gatewayImports[service] ?? [], usesKubeDNS: configuration.usesKubeDNS,
-        isFirst: !hasPlanned, hasCurrentNodes: hasCurrentNodes,
+        isFirst: !hasPlanned, hasCurrentNodes: hasCurrentNodes, hasKubeProxy: hasKubeProxy,
         isDeparting: departing.contains(service)),
       quotas: &quotas)
     diversions[service] = plan.diversions.isEmpty ? nil : plan.diversions
