@@ -2,15 +2,16 @@
 
 import contextlib
 import json
+import subprocess
 import time
 
 import pytest
 
-from lab.clusters import eventually
+from lab.clusters import binaries, eventually
 from lab.installed import HOME
 from lab.ordinary_changes import apply_slice, read_slice
 from lab.twin_calls import SERVICE
-from lab.twins import PODS, Site, deployed, services
+from lab.twins import CLIENTS, PODS, Site, deployed, services
 from lab.workloads import GATEWAYS, PEERS, WAIT_SECONDS, Workloads
 
 pytestmark = [pytest.mark.slow, pytest.mark.destructive]
@@ -57,15 +58,32 @@ def stopped(*workloads):
 
 
 @pytest.fixture
-def weighted(twins):
+def weighted(twins, request):
     """Half of the members' connections go to the other cluster."""
     before = read_slice()
     policy = {"services": [f"{twins.here.namespace}/*"], "weights": {"eu": 50, "us": 50}}
     apply_slice(before, traffic=before["spec"].get("traffic", {}) | {"policies": [policy]})
-    with twins.calls() as calls:
+    with twins.calls(PODS if "spanning" in request.fixturenames else CLIENTS) as calls:
         eventually(lambda: "there" in calls.places(), WAIT_SECONDS, "a diverted connection")
     yield twins
     apply_slice(read_slice(), traffic=before["spec"].get("traffic", {}))
+
+
+@pytest.fixture
+def spanning(twins):
+    twins.here.apply(*services(type="ClusterIP"))
+    twins.here.kubectl("annotate", "service/web", "service/echo", "starling.dev/span=true")
+    twins.wait_for_borrowed("serving")
+    yield twins
+    twins.here.kubectl("annotate", "service/web", "service/echo", "starling.dev/span-")
+
+
+def reported(code):
+    """What `doctor` finds in eu when it asks us, keyed by the object's name."""
+    done = subprocess.run([binaries() / "starling", "doctor", "--context", "us", "-o", "json"],
+                          capture_output=True, text=True)
+    return {one["object"].rpartition("/")[2]: one for one in json.loads(done.stdout)["findings"]
+            if (one["code"], one["cluster"]) == (code, "eu")}
 
 
 def addresses_of_web(site):
@@ -114,6 +132,58 @@ def test_the_first_pod_returns_without_a_peer(twins):
             calls.wait_for_answers(count=40)
 
 
+def test_a_spanning_service_rolls_out_without_a_peer(spanning, weighted):
+    weighted.wait_for_borrowed("ready")
+    with stopped(PEER), weighted.calls(PODS, ["new"]) as calls:
+        weighted.here.kubectl("rollout", "restart", "deployment/server")
+        weighted.here.settle()
+        calls.wait_for_answers(count=40)
+    assert calls.places() == {"here", "there"}
+
+
+def test_a_spanning_service_begins_to_share_without_an_agent(spanning):
+    affinity = ["annotate", "serviceexport/web"]
+    with stopped("daemonset/starling-node"), spanning.calls(["outsider"], ["new"]) as calls:
+        spanning.here.kubectl(*affinity, "starling.dev/affinity=remote")
+        try:
+            spanning.wait_for_borrowed("ready")
+            calls.wait_for_answers(count=40)
+        finally:
+            spanning.here.kubectl(*affinity, "starling.dev/affinity-")
+
+
+def test_a_spanning_service_fails_over_without_a_peer(spanning):
+    with stopped(PEER), spanning.calls(PODS, ["new"]) as calls:
+        spanning.here.scale(0)
+        spanning.here.settle(0)
+        calls.wait_for_answers(SERVICE, "there", clients=["member", "host"])
+
+
+def test_a_spanning_service_keeps_its_diverted_flows(spanning, weighted):
+    with weighted.calls(["member"], ["udp"] * 20) as calls:
+        for number in range(2):
+            weighted.here.apply(*services([f"-further-{number}"], type="ClusterIP"))
+            calls.wait_for_answers(count=200)
+    assert calls.places() == {"here", "there"}
+
+
+def test_doctor_cures_a_first_pod_that_nothing_has_followed(twins):
+    twins.here.scale(0)
+    twins.here.settle(0)
+    twins.wait_for_borrowed("ready")
+    with stopped(PEER, "deployment/starling-names"):
+        assert reported("FailbackStalled") == {}
+        twins.here.scale(1)
+        twins.here.settle()
+        found = reported("FailbackStalled")
+        assert set(found) == {"web", "echo"}
+        for finding in found.values():
+            subprocess.run([*finding["command"].split(), "--context", "eu"], check=True)
+        assert reported("FailbackStalled") == {}
+        with twins.calls(modes=["new"]) as calls:
+            calls.wait_for_answers(SERVICE, "here", count=40)
+
+
 def test_diverted_flows_stay_when_other_services_appear(weighted):
     # Each flow is diverted with a chance of a half, and moves with a half again.
     with weighted.calls(["member"], ["udp"] * 20) as calls:
@@ -146,8 +216,10 @@ def test_the_other_cluster_rolls_out_while_this_one_has_no_peer(weighted):
 
 def test_the_other_cluster_loses_its_pods_while_this_one_has_no_peer(weighted):
     with stopped(PEER):
+        assert reported("EndpointsStale") == {}
         weighted.there.scale(0)
         weighted.there.settle(0)
+        assert set(reported("EndpointsStale")) == {"web", "echo"}
         # The node learns of it from calls that fail, which the rule allows for connections that a policy sent away.
         first = weighted.calls(["member"], ["new"])
         first.start()

@@ -18,7 +18,9 @@ package struct Checkup: Sendable {
     var report = try await session.withPeer {
       try await $0.get("/v1/doctor", as: DoctorReport.self)
     }
-    report.findings = try await lookingInto(report.findings)
+    let found = report.findings
+    async let stale = StaleImportSearch(session: session).findings(after: found)
+    report.findings = try await lookingInto(found) + stale
     let errors = report.findings.count { $0.severity == .error }
     try session.print(
       report, format,

@@ -106,6 +106,10 @@ struct Cure {
     case .resolverNotForwarding:
       "Forward the zones to the peer: run `starling setup --resolver` on the host, or see docs/guides/resolvers.md."
     case .resolverNotAllowed: "Set `standalone.dns.clients: all`, and restart starlingd."
+    case .endpointsStale:
+      "Cure this cluster's other findings, so that its peers can follow the change."
+    case .failbackStalled:
+      "Delete the borrowed endpoints. A peer creates them again when it can write to the API server."
     case .apiServerUnreachable: "Check the API server, and NetworkPolicies in the peer's namespace."
     case .rightsMissing: "Apply Starling's manifests again; with Helm, run `helm upgrade`."
     case .crdMissing: "Apply Starling's CRDs again."
@@ -181,6 +185,8 @@ struct Cure {
     case .rightsMissing, .crdMissing, .standbyDNSDown: "starling repair --cluster \(cluster)"
     case .namespaceUnlabelled where facts.tool == nil:
       "kubectl label --overwrite namespace \(facts.namespace) starling.dev/slice=\(facts.slice)"
+    case .failbackStalled:
+      "\(kubectl) delete endpointslices -l starling.dev/import=\(facts.service),starling.dev/yields-to"
     case .loadBalancerPending: "\(kubectl) describe service \(facts.service)"
     case .nodeAgentMissing: "\(kubectl) describe daemonset starling-node"
     case .nodeAgentFailing: "\(kubectl) rollout restart daemonset starling-node"

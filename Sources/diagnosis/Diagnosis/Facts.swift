@@ -78,7 +78,7 @@ extension Facts {
       .standbyDNSDown:
       [.name(\.namespace)]
     case .peerNotAdmitted, .peersOnOneNode, .gatewaysOnOneNode: [.name(\.namespace), .name(\.pod)]
-    case .loadBalancerPending: [.name(\.namespace), .name(\.service)]
+    case .loadBalancerPending, .failbackStalled: [.name(\.namespace), .name(\.service)]
     case .sliceInvalid, .sliceNotServed, .rangeOverlap, .clusterNotJoined, .sliceStalled,
       .blockUnsupported, .accessUnsupported:
       [.name(\.slice)]

@@ -76,6 +76,8 @@ public enum FindingCode: String, CaseIterable, Sendable {
 
   // Kubernetes.
   case apiServerUnreachable = "APIServerUnreachable"
+  case endpointsStale = "EndpointsStale"
+  case failbackStalled = "FailbackStalled"
   case rightsMissing = "RightsMissing"
   case crdMissing = "CRDMissing"
   case objectRefused = "ObjectRefused"
@@ -112,7 +114,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .olderSigner, .signerExpired, .quotaNearlyFull, .labelNotInGit, .reverseZoneMissing,
       .sliceMissing, .sliceStalled, .annotationIgnored, .nameAmbiguous, .limitReached,
       .checkFailing, .probeFailing, .probeNeverAnswered, .probesUnavailable, .connectionsDenied,
-      .connectionsNotCounted:
+      .connectionsNotCounted, .endpointsStale:
       .warning
     default: .error
     }
@@ -132,12 +134,13 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .contains(self)
   }
 
-  /// Whether the asked peer finds it, in the signed state or by comparing reports, so that no other peer can claim it.
+  /// Whether the asked peer or the admin's machine finds it, so that no other peer can claim it.
   var isCommon: Bool {
     [
       .clusterDrained, .clusterNotJoined, .sliceInvalid, .editConflict, .trustAlarm,
       .clusterRebuilt, .spreadShort, .spreadLimited, .olderSigner, .signerExpired,
       .blockUnsupported, .accessUnsupported, .connectionsFailing, .connectionsDenied,
+      .endpointsStale, .failbackStalled,
     ].contains(self)
   }
 

@@ -1,0 +1,43 @@
+public import Base
+public import Kubernetes
+internal import NodeObjects
+public import Slices
+
+/// Finds the services whose clients lose requests because nothing of Starling writes to their cluster's API server.
+public struct StaleEndpoints: Sendable {
+  /// The types that it reads.
+  public static let types: [ResourceType] = [.endpointSlices, .nodeTables]
+
+  /// The addresses that clients still get, and that their exporter no longer offers.
+  public private(set) var withdrawn: [ServiceName: Set<IPAddress>] = [:]
+  /// The Services whose borrowed endpoints have not yielded to their own Pods.
+  public private(set) var unyielding: Set<ServiceName> = []
+
+  /// - Parameters:
+  ///   - blocks: of the other clusters whose exports are known.
+  ///   - offered: the endpoints in those blocks that are ready, and do not fail their probes.
+  public init(_ objects: ClusterObjects, blocks: [IPPrefix], offered: Set<IPAddress>) {
+    var given: [ServiceName: Set<IPAddress>] = [:]
+    let index = ServiceIndex(objects)
+    for part in objects.list(K8s.EndpointSlice.self)
+    where ObjectDiffer.isOurs(part.object) && part.labels[ObjectNames.serviceName] != nil {
+      let service = ServiceIndex.service(of: part.object)
+      let ready = part.endpoints.filter(\.isReady).compactMap(\.address)
+      given[service, default: []].formUnion(ready)
+      if !ready.isEmpty, !part.isHiddenFromProxy,
+        ReserveKeeper.hasToYield(part, to: index.endpointSlices(of: service, in: objects))
+      {
+        unyielding.insert(service)
+      }
+    }
+    for entry in objects.all(.nodeTables).flatMap({ $0.spec["diversions"]?.array ?? [] }) {
+      guard let diversion = try? NodeDiversion(entry), let service = diversion.service else {
+        continue
+      }
+      given[service, default: []].formUnion(diversion.targets.map(\.address))
+    }
+    withdrawn = given.mapValues { addresses in
+      addresses.subtracting(offered).filter { address in blocks.contains { $0.contains(address) } }
+    }.filter { !$1.isEmpty }
+  }
+}
