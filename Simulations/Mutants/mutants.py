@@ -23,6 +23,7 @@ REACHABILITY = "Sources/slices/Controller/ReachabilityTracker.swift"
 SILENCE = "Sources/slices/Controller/SilenceTracker.swift"
 OPERATOR = "Sources/kubernetes/Operator/Operator.swift"
 BORROWED = "Sources/kubernetes/Operator/Services/BorrowedEndpoints.swift"
+STALE = "Sources/kubernetes/Operator/Services/StaleEndpoints.swift"
 CLAIMS = "Sources/kubernetes/Operator/Services/NameClaims.swift"
 SHARES = "Sources/slices/Slices/Spread/SpreadShares.swift"
 KEEPER = "Sources/slices/Controller/Spread/ReplicaKeeper.swift"
@@ -441,9 +442,9 @@ MUTANTS = [
         "if !MUTANT, canDivert, !sharesLoad,",
     ),
     (
-        "twins: nodes have no local Pods for outside clients", BORROWED,
-        "local: sharesLoad && !hasDoor && !far.isEmpty ? near : []",
-        "local: sharesLoad && !hasDoor && !far.isEmpty && !MUTANT ? near : []",
+        "twins: with span=true, kube-proxy gives remote endpoints to outside clients", BORROWED,
+        "isHidden = mayHide",
+        "isHidden = mayHide && !MUTANT",
     ),
     (
         "twins: a stand-in takes the name of a deleted Service", CLAIMS,
@@ -501,5 +502,15 @@ MUTANTS = [
         "Sources/kubernetes/Operator/Tables/FallbackOrder.swift",
         "out.isProbed = port",
         "out.isProbed = !MUTANT && port",
+    ),
+    (
+        "twins: doctor misses a withdrawn endpoint", STALE,
+        "}.filter { !$1.isEmpty }",
+        "}.filter { !$1.isEmpty && !MUTANT }",
+    ),
+    (
+        "twins: doctor misses borrowed endpoints beside the first Pod", STALE,
+        "if !ready.isEmpty,",
+        "if !MUTANT, !ready.isEmpty,",
     ),
 ]

@@ -23,7 +23,7 @@ struct Swarm: ParsableCommand {
   @Flag(help: "Runs only the clusters with a spread, for every seed.") var spread = false
   @Flag(help: "Runs only the clusters with twins, for every seed.") var twins = false
   @Flag(help: "Runs only the clusters with lasting faults, for every seed.") var lasting = false
-  @Option(help: "An open fault that each seed has to show.") var expect: [OpenFault] = []
+  @Option(help: "A reported loss that each seed has to show.") var expect: [ReportedLoss] = []
   @Flag(help: "Prints one JSON object.") var json = false
 
   func run() throws {
@@ -35,9 +35,9 @@ struct Swarm: ParsableCommand {
       if let minutes, CoreClock.seconds - core > minutes * 60 { return }
       guard let seed = progress.withLock({ $0.take() }) else { return }
       var outcome = outcome(of: seed)
-      for fault in expect where outcome.openFaults[fault] == nil {
+      for fault in expect where outcome.losses[fault] == nil {
         outcome.violations.append(
-          "does not show \(fault.rawValue); remove that open fault if it is mended, or find another seed"
+          "does not show \(fault.rawValue); remove that case if it is mended, or find another seed"
         )
       }
       progress.withLock { $0.add(outcome, of: seed, showsFailures: !json) }
@@ -53,8 +53,8 @@ struct Swarm: ParsableCommand {
           ("failed_seeds", .list(done.failed.map { .number(Double($0.seed)) })),
           ("violation_sentences", .list(done.failed.prefix(50).map { .text($0.violation) })),
           (
-            "open_faults",
-            .object(done.openFaults.map { ($0, .list($1.map { .number(Double($0)) })) })
+            "reported_losses",
+            .object(done.losses.map { ($0, .list($1.map { .number(Double($0)) })) })
           ),
           ("trace_hash", .text(done.trace.text)), ("simulated_seconds", .number(done.simulated)),
           ("real_seconds", .number(seconds)), ("events", .number(Double(done.events))),
@@ -63,8 +63,8 @@ struct Swarm: ParsableCommand {
       print(
         "\(done.seeds) seeds from \(from), \(done.failed.count) failed, "
           + "\(Int(done.simulated)) simulated s")
-      for (fault, seeds) in done.openFaults {
-        print("open fault \(fault) in \(seeds.count), first \(seeds[0])")
+      for (fault, seeds) in done.losses {
+        print("reported loss \(fault) in \(seeds.count), first \(seeds[0])")
       }
       print("trace \(done.trace.text)")
     }
@@ -80,7 +80,7 @@ struct Swarm: ParsableCommand {
   }
 }
 
-extension OpenFault: ExpressibleByArgument {}
+extension ReportedLoss: ExpressibleByArgument {}
 
 /// Seeds end in any order and count in their own, so the same seeds come to the same figures on any machine.
 private struct Progress {
@@ -95,7 +95,7 @@ private struct Progress {
   private let end: UInt64
   private let untilFailure: Bool
   private var early: [UInt64: Rehearsal.Outcome] = [:]
-  private var sightings: [OpenFault: [UInt64]] = [:]
+  private var sightings: [ReportedLoss: [UInt64]] = [:]
 
   init(next: UInt64, end: UInt64, untilFailure: Bool) {
     self.next = next
@@ -104,9 +104,9 @@ private struct Progress {
     counted = next
   }
 
-  /// The open faults that were seen, each with its seeds.
-  var openFaults: [(String, [UInt64])] {
-    OpenFault.allCases.compactMap { fault in sightings[fault].map { (fault.rawValue, $0) } }
+  /// The reported losses that were seen, each with its seeds.
+  var losses: [(String, [UInt64])] {
+    ReportedLoss.allCases.compactMap { fault in sightings[fault].map { (fault.rawValue, $0) } }
   }
 
   private var hasEnded: Bool { untilFailure && !failed.isEmpty }
@@ -124,7 +124,7 @@ private struct Progress {
       simulated += outcome.simulatedSeconds
       events += outcome.events
       trace.add(UInt64(outcome.traceHash, radix: 16) ?? 0)
-      for fault in outcome.openFaults.keys { sightings[fault, default: []].append(counted) }
+      for fault in outcome.losses.keys { sightings[fault, default: []].append(counted) }
       if let violation = outcome.violations.first {
         failed.append((counted, violation))
         if showsFailures { print("seed \(counted): \(violation)") }
@@ -233,8 +233,8 @@ private func explain(_ plan: TrafficPlan) -> Rehearsal.Outcome {
   for step in plan.steps { print("  \(step)") }
   let rehearsal = TrafficRehearsal(plan, keepsEvents: true)
   let outcome = rehearsal.run()
-  for fault in OpenFault.allCases {
-    if let sight = outcome.openFaults[fault] { print("open fault \(fault.rawValue) \(sight)") }
+  for fault in ReportedLoss.allCases {
+    if let sight = outcome.losses[fault] { print("reported loss \(fault.rawValue) \(sight)") }
   }
   guard !outcome.violations.isEmpty else { return outcome }
   print("events before the violation:")

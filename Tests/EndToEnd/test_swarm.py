@@ -28,9 +28,9 @@ def test_a_seed_that_fails_again_fails_the_run_and_hides_no_other(swarm):
     assert swarm(then='[ "$*" != "swarm --spread --from 2092 --seeds 1" ]') == (1, calls)
 
 
-def test_each_open_fault_has_a_seed_that_must_show_it_and_a_row_in_the_readme(swarm):
+def test_each_reported_loss_has_a_seed_that_must_show_it_and_a_row_in_the_readme(swarm):
     folder = SWARM.parents[1] / "Simulations"
-    faults = re.findall(r'case \w+ = "(.+)"', (folder / "Simulator/Twins/OpenFault.swift").read_text())
+    faults = re.findall(r'case \w+ = "(.+)"', (folder / "Simulator/Twins/ReportedLoss.swift").read_text())
     assert sorted(call.split()[-1] for call in swarm()[1] if "--expect" in call) == sorted(faults)
     assert [fault for fault in faults if f"| `{fault}` |" not in (folder / "README.md").read_text()] == []
 

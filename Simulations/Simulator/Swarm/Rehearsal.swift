@@ -50,8 +50,8 @@ public final class Rehearsal {
     public var traceHash: String
     public var simulatedSeconds: Double
     public var events: Int
-    /// The first sight of each open fault. They do not fail the run.
-    public var openFaults: [OpenFault: String] = [:]
+    /// The first sight of each reported loss. They do not fail the run.
+    public var losses: [ReportedLoss: String] = [:]
   }
 
   /// Runs a fleet and, for one seed of four each, a pair of gateways, or two with relays between them.
@@ -75,7 +75,7 @@ public final class Rehearsal {
       ? LastingRehearsal(LastingPlan(seed: seed)).run()
       : TrafficPlan.ofSwarm(seed: seed).map { TrafficRehearsal($0).run() }
         ?? SpreadRehearsal(SpreadPlan(seed: seed)).run()
-    outcome.openFaults = clusters.openFaults
+    outcome.losses = clusters.losses
     var trace = TraceHash()
     for part in [outcome, clusters] { trace.add(UInt64(part.traceHash, radix: 16) ?? 0) }
     outcome.traceHash = trace.text

@@ -8,8 +8,8 @@ internal import Tunnel
 /// Starts the platform of each peer in a `TrafficRehearsal`, and checks invariants 18 to 21 of `Simulations/README.md`.
 final class TrafficInvariants: Observer {
   private(set) var violations: [String] = []
-  /// The first sight of each open fault.
-  private(set) var openFaults: [OpenFault: String] = [:]
+  /// The first sight of each reported loss.
+  private(set) var losses: [ReportedLoss: String] = [:]
   private unowned let rehearsal: TrafficRehearsal
   /// The last changeset that each peer's process has reported in force, keyed by machine.
   private var inForce: [Int: Digest] = [:]
@@ -24,9 +24,9 @@ final class TrafficInvariants: Observer {
     violations.append("at \(Int((now - .zero).milliseconds)) ms: \(sentence)")
   }
 
-  func meet(_ fault: OpenFault, _ sentence: @autoclosure () -> String) {
-    guard openFaults[fault] == nil else { return }
-    openFaults[fault] = "at \(Int((now - .zero).milliseconds)) ms: \(sentence())"
+  func meet(_ fault: ReportedLoss, _ sentence: @autoclosure () -> String) {
+    guard losses[fault] == nil else { return }
+    losses[fault] = "at \(Int((now - .zero).milliseconds)) ms: \(sentence())"
   }
 
   func booted(_ machine: Int, _ simulation: Simulation) {

@@ -100,7 +100,7 @@ public final class TrafficRehearsal {
       violations: invariants.violations, traceHash: simulation.trace.text,
       simulatedSeconds: (simulation.now - .zero).milliseconds / 1_000,
       events: simulation.eventCount,
-      openFaults: invariants.openFaults)
+      losses: invariants.losses)
   }
 
   private func createClusters() {

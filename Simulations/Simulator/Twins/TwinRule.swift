@@ -2,7 +2,7 @@ internal import Base
 
 /// Invariants 28 to 30 of `Simulations/README.md` for one cluster: what works on the twin works on the Service.
 ///
-/// It reads Pods, the rules in the kernels of nodes, and the run's steps. It asks no core.
+/// It reads Pods, the rules in the kernels of nodes, and the run's steps. It asks a core only for what `doctor` would report.
 final class TwinRule {
   enum Client: String {
     case member = "a Pod of the slice"
@@ -112,7 +112,7 @@ final class TwinRule {
     }
     switch verdict {
     case .allowed: break
-    case .open(let fault): rehearsal.invariants.meet(fault, sentence)
+    case .reported(let fault): rehearsal.invariants.meet(fault, sentence)
     case .violation: rehearsal.invariants.violate(sentence)
     }
   }

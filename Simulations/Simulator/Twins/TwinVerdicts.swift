@@ -6,7 +6,7 @@ internal import Tunnel
 struct TwinVerdicts {
   enum Verdict {
     case allowed
-    case open(OpenFault)
+    case reported(ReportedLoss)
     case violation
   }
 
@@ -31,13 +31,12 @@ struct TwinVerdicts {
   private var unreported: [IPAddress: ClosedRange<Instant>] = [:]
   /// The slice addresses that have led to a live Pod since nodes last began to serve them.
   private var answered: Set<IPAddress> = []
-  /// When each local address last belonged to a Pod that its kubelet called serving.
-  private var lastServing: [IPAddress: Instant] = [:]
-  private var hasReadyPod = true
+  /// When each slice address last led to a live Pod.
+  private var lastAlive: [IPAddress: Instant] = [:]
+  private var doctor = SimulatedDoctor()
+  private var (hasReadyPod, hasRunningPod) = (true, true)
   /// When the Service last got its first ready Pod, and when it last lost its last one.
   private var (lastArrival, lastDeparture) = (Instant.zero, Instant.zero)
-  /// When each node last had a list of local Pods, or needed none because kube-proxy used no borrowed endpoint.
-  private var lastInStep: [Int: Instant] = [:]
   /// For each node, the targets of its diversion whose flows kube-proxy would end, with the time at which that began.
   private var unlistedSince: [Int: [IPAddress: Instant]] = [:]
   /// For each node, the addresses that leave its TCP calls unanswered, with the time at which that began.
@@ -62,7 +61,8 @@ struct TwinVerdicts {
     for other in rehearsal.clusters {
       for (address, target) in other.rules.flatMap({ $0?.targets ?? [:] }) {
         servers[address] = other.site.index
-        if earlier.contains(address) || other.workloads.answersProbe(at: target) {
+        if other.workloads.answersProbe(at: target) { lastAlive[address] = now }
+        if earlier.contains(address) || lastAlive[address] == now {
           answered.insert(address)
         }
         if let pod = other.workloads.pod(at: target), pod.isServing,
@@ -73,22 +73,24 @@ struct TwinVerdicts {
         }
       }
     }
+    if outage([.peers, .apiServer]) != nil {
+      doctor.examine(twins.service.rawValue, in: cluster, among: rehearsal.clusters)
+    }
     for (index, node) in cluster.nodes.enumerated() {
       let service = node.service(twins.service.rawValue)
-      let list = service?.clusterIP.flatMap { node.diversion(of: $0)?.local } ?? []
-      if !list.isEmpty || service?.backends.contains(where: \.isSliceAddress) != true {
-        lastInStep[index] = now
-      }
       let diverted = service?.clusterIP.flatMap { node.diversion(of: $0)?.targets } ?? []
       let unlisted = Set(diverted).subtracting(service?.serving ?? [])
       let known = unlistedSince[index] ?? [:]
       unlistedSince[index] = unlisted.reduce(into: [:]) { [now] in $0[$1] = known[$1] ?? now }
     }
     let pods = cluster.workloads.pods.filter { $0.service == twins.service && $0.isSelected }
-    for pod in pods where pod.isServing { lastServing[pod.address] = now }
     let ready = outage([.service], lag: .zero) == nil ? pods.count(where: \.isReady) : 0
     if exchange(&hasReadyPod, with: ready > 0) != (ready > 0) {
       if hasReadyPod { lastArrival = now } else { lastDeparture = now }
+    }
+    // kube-proxy can still learn of a Pod that came just before the Service was deleted.
+    if !exchange(&hasRunningPod, with: pods.contains(where: \.isReady)), hasRunningPod {
+      lastArrival = now
     }
     let settings = rehearsal.revision.settings
     if settings.policy == .all || settings.firstWeight != nil || twins.kind == .headless {
@@ -134,23 +136,15 @@ struct TwinVerdicts {
 
   /// Judges a connection that fails.
   func onFailure(of route: TwinRule.Route) -> Verdict {
-    guard route.address.isSliceAddress else { return onLocalFailure(route) }
+    guard route.address.isSliceAddress else { return .violation }
     return route.client == .member ? onRemoteFailure(route) : onStrayOutsider(route)
-  }
-
-  private func onLocalFailure(_ route: TwinRule.Route) -> Verdict {
-    let since = outage([.peers, .apiServer, .agent]) ?? now
-    guard route.isDiverted, since < (lastServing[route.address] ?? .zero) + Self.nodeLag else {
-      return .violation
-    }
-    return .open(.staleLocalList)
   }
 
   private func onStrayOutsider(_ route: TwinRule.Route) -> Verdict {
     if twins.kind == .headless { return ifReported("RemoteMembers") }
     if isFirstPodNew { return .allowed }
-    if isFirstPodUnheeded { return .open(.outsiderAtFirstPod) }
-    return isOutOfStep(route) ? .open(.spanOutOfStep) : .violation
+    return isFirstPodUnheeded && isRecent(doctor.unyielding)
+      ? .reported(.outsiderAtFirstPod) : .violation
   }
 
   /// A Service that is meant for the slice's clients alone has to say so in an Event.
@@ -158,11 +152,15 @@ struct TwinVerdicts {
     cluster.server.events[twins.service.rawValue]?.contains(reason) == true ? .allowed : .violation
   }
 
-  private func isOutOfStep(_ route: TwinRule.Route) -> Bool {
-    guard twins.kind == .spanning, let last = lastInStep[route.node], last < now else {
-      return false
-    }
-    return outage([.peers, .apiServer, .agent]) ?? now < max(last, lastArrival) + Self.nodeLag
+  private func isRecent(_ time: Instant?) -> Bool { time.map { now < $0 + Self.nodeLag } ?? false }
+
+  /// The address has to be named once its exporter has withdrawn it. Lost peers and gateways have findings of their own.
+  private func onStaleList(_ route: TwinRule.Route, of remote: Int) -> Verdict {
+    if isRecent(doctor.withdrawn[route.address]) { return .reported(.staleRemoteList) }
+    if lastAlive[route.address] != now, isRecent(lastAlive[route.address]) { return .allowed }
+    let hasOwnFinding =
+      outage([.peers], in: [remote]) ?? outage([.gateways], in: [home, remote]) != nil
+    return hasOwnFinding ? .reported(.staleRemoteList) : .violation
   }
 
   private func onRemoteFailure(_ route: TwinRule.Route) -> Verdict {
@@ -187,6 +185,7 @@ struct TwinVerdicts {
     }
     // `docs/guides/traffic.md`: a cluster that has heard no other takes all back, and demotes a silent one again.
     if let end = rehearsal.outages.lastReturn(of: .gossip, in: home, at: now),
+      rehearsal.outages.isDown([.peers, .gossip], in: remote, at: end),
       outage([.peers, .gossip], in: [remote]) != nil, now < end + Self.demotion + Self.nodeLag
     {
       return .allowed
@@ -194,7 +193,7 @@ struct TwinVerdicts {
     // `docs/internals/nodes.md`: diversions outlive their agent by the time of their lease.
     if route.isDiverted, route.node == 0, outage([.agent]) != nil { return .allowed }
     guard let since = outage([.peers, .apiServer]) else {
-      return isOutOfStep(route) ? .open(.spanOutOfStep) : .violation
+      return .violation
     }
     // Nodes leave a silent cluster by themselves, for the Pods that the last leader has exported.
     let answering = cluster.site.tunnels.answering(from: cluster.site.name).map(\.cluster)
@@ -204,15 +203,14 @@ struct TwinVerdicts {
     let hadAlternative =
       cluster.workloads[twins.service].isExported && lastArrival + Self.nodeLag < since
     if isSilent, hadAlternative, twins.kind != .headless { return .violation }
-    if twins.kind == .headless || twins.kind == .datagrams { return .open(.staleRemoteList) }
+    if twins.kind == .headless || twins.kind == .datagrams { return onStaleList(route, of: remote) }
     // `docs/reference/health.md`: a node avoids an endpoint that has not answered it for 5 s.
     if let start = unansweredSince[route.node]?[route.address], now < start + Self.avoidance {
       return .allowed
     }
     // kube-proxy has chosen it, and the node knows no own Pod, or has no agent.
     let isHelpless = !hadAlternative || (route.node == 0 && outage([.agent]) != nil)
-    let isListed = twins.kind == .spanning || isFirstPodUnheeded
-    return isHelpless && isListed ? .open(.staleRemoteList) : .violation
+    return isHelpless && isFirstPodUnheeded ? onStaleList(route, of: remote) : .violation
   }
 
   /// Returns the time since which one of these parts has been out; `nil` if all work.
