@@ -167,9 +167,10 @@ struct OrdinaryNames: Sendable {
     // A Service that a truncated store lacks may exist.
     if have?.isTerminating ?? !input.parts.objects.isComplete(.services) { plan.action = nil }
 
-    let awaitsPods = awaitsPods(input)
     if let imported, let own = standIn.map({ K8s.Service($0.object) }) ?? borrower(have, input) {
-      borrow(for: own, imported, input, awaitsPods: awaitsPods, into: &plan, &notes)
+      borrow(for: own, imported, input, into: &plan, &notes)
+    } else {
+      unlistedSince[name] = nil
     }
     if isAllowed { notes.holdsName() }
     notes.checkSettings(obstacle: obstacle(input))
@@ -237,7 +238,7 @@ struct OrdinaryNames: Sendable {
     guard let start = memories[name]?.takenAt,
       (start..<start + Self.graceMilliseconds).contains(now)
     else { return nil }
-    deadlines[name] = min(deadlines[name] ?? .max, start + Self.graceMilliseconds)
+    deadlines[name] = start + Self.graceMilliseconds
     return have
   }
 
@@ -289,19 +290,18 @@ struct OrdinaryNames: Sendable {
   private mutating func awaitsPods(_ input: Input) -> Bool {
     let (name, parts) = (input.name, input.parts)
     let since = min(unlistedSince.removeValue(forKey: name) ?? input.now, input.now)
-    guard input.imported != nil, input.have?.hasSelector == true,
+    guard input.have?.hasSelector == true,
       parts.index.endpointSlices(of: name, in: parts.objects).isEmpty, !parts.hasFailedOver
     else { return false }
     unlistedSince[name] = since
     let end = since + Self.listingMilliseconds
-    if input.now < end { deadlines[name] = end }
+    if input.now < end { deadlines[name] = min(deadlines[name] ?? end, end) }
     return input.now < end
   }
 
   /// Plans the borrowed endpoints.
   private mutating func borrow(
-    for own: K8s.Service, _ imported: ServiceImport, _ input: Input, awaitsPods: Bool,
-    into plan: inout Plan,
+    for own: K8s.Service, _ imported: ServiceImport, _ input: Input, into plan: inout Plan,
     _ notes: inout NameNotes
   ) {
     let planning = input.planning
@@ -327,7 +327,7 @@ struct OrdinaryNames: Sendable {
         owner: ObjectID(planning.imports, own.key), parts: input.parts,
         gateways: gateways?.targets(of: input.gatewayImports),
         hasCurrentNodes: input.hasCurrentNodes, hasKubeProxy: input.hasKubeProxy,
-        isDeparting: input.isDeparting, awaitsPods: awaitsPods))
+        isDeparting: input.isDeparting, awaitsPods: awaitsPods(input)))
     (plan.desired, plan.diversions, plan.door) = (
       borrowed.desired, borrowed.diversions, borrowed.door
     )
