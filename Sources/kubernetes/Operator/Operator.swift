@@ -320,7 +320,9 @@ public struct Operator: Sendable {
       gateways.stepDown()
     }
 
-    report.unsettled = unsettledSlices(actions + dataPath + imports)
+    // An outdated slice needs no request, because it is not planned.
+    report.unsettled = unsettledSlices(actions + dataPath + imports).union(
+      inheritance.outdated.keys)
     report.mayBeReplaced = mayBeReplaced(by: plan.members)
     report.unserved = nodes.rollout.unserved
     report.failures = gateways.failures.merging(nodes.failures) { gateway, _ in gateway }
