@@ -10,6 +10,7 @@ import pytest
 from lab.clusters import eventually
 from lab.isolation import wait_until_enclosed
 from lab.kube.manifests import manifest
+from lab.shared_install import output
 from lab.twin_calls import SERVICE, TWIN, WorseOff
 from lab.twins import PODS, deployed, exports, server, services
 
@@ -59,6 +60,14 @@ def test_a_scale_up_and_down(twins):
             twins.here.settle(count)
             calls.wait_for_answers()
     assert calls.places() == {"here"}
+
+
+@pytest.mark.slow
+def test_explain_says_when_a_caller_is_outside_of_the_slice(twins):
+    for site, pod in ((twins.here, "member"), (twins.outside, "outsider")):
+        said = output("explain", f"{twins.here.namespace}/web", "--context", site.context,
+                      "--from", f"{site.namespace}/{pod}")
+        assert ("calls from outside" in said) == (pod == "outsider")
 
 
 def test_a_new_selector(twins):

@@ -178,7 +178,8 @@ def test_doctor_cures_a_first_pod_that_nothing_has_followed(twins):
         found = reported("FailbackStalled")
         assert set(found) == {"web", "echo"}
         for finding in found.values():
-            subprocess.run([*finding["command"].split(), "--context", "eu"], check=True)
+            assert finding["command"].endswith("--context eu")
+            subprocess.run(finding["command"].split(), check=True)
         assert reported("FailbackStalled") == {}
         with twins.calls(modes=["new"]) as calls:
             calls.wait_for_answers(SERVICE, "here", count=40)

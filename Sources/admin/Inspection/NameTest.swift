@@ -125,7 +125,7 @@ package struct NameTest {
         (place, results) = ("the peer's host", try await probeFromPeer(client))
       }
     } else if let origin {
-      (place, results) = (origin, try await request(from: origin, target))
+      (place, results) = (origin, try await request(from: origin, target, &steps))
     } else {
       add(.skipped, "a Pod connects", "no Pod was named", "Add --from NAMESPACE/POD.")
       return nil
@@ -164,7 +164,9 @@ package struct NameTest {
       "/v1/probe?name=\(PeerAddress.percentEncoded(name))", as: [ProbeResult].self)
   }
 
-  private func request(from origin: String, _ target: APIExplanation.Target) async throws
+  private func request(
+    from origin: String, _ target: APIExplanation.Target, _ steps: inout [APIExplainStep]
+  ) async throws
     -> [ProbeResult]
   {
     let parts = origin.split(separator: "/").map(String.init)
@@ -172,8 +174,17 @@ package struct NameTest {
       throw AdminError.usage("in Kubernetes, use --from NAMESPACE/POD with --context")
     }
     session.note("adding an ephemeral container to the Pod \(origin)")
-    return try await ProbePods(context, session).probe(
-      beside: ObjectKey(namespace: parts[0], name: parts[1]),
+    let (pods, key) = (
+      try await ProbePods(context, session), ObjectKey(namespace: parts[0], name: parts[1])
+    )
+    if (try? await pods.isOutside(key, of: target.slice)) == true {
+      steps.append(
+        APIExplainStep(
+          title: "\(origin) calls from outside of slice \(target.slice)", outcome: .ok,
+          detail: "note: without a front door, it reaches only the endpoints in its own cluster"))
+    }
+    return try await pods.probe(
+      beside: key,
       [target.isUDP ? "udp" : "tcp", "\(name):\(target.port)"])
   }
 

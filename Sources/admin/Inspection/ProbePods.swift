@@ -85,6 +85,17 @@ struct ProbePods: Sendable {
     return try results(done.output + done.errors.utf8)
   }
 
+  /// Returns true if a Pod's node serves the slice with overlay `service`, and does not let the Pod in.
+  func isOutside(_ key: ObjectKey, of slice: String) async throws -> Bool {
+    guard let pod = try await client.get(.pods, key), let node = pod.spec["nodeName"]?.string,
+      let network = try await client.get(.nodeNetworks, ObjectKey(name: node)),
+      let part = network.spec["slices"]?.array?.first(where: { $0["name"]?.string == slice })
+    else { return false }
+    let addresses = (pod.status["podIPs"]?.array ?? []).compactMap { $0["ip"] }
+    return part["overlay"] == "service"
+      && !(part["sources"]?.array ?? []).contains(where: addresses.contains)
+  }
+
   /// Probes from the network of an application's Pod, in an ephemeral container as `kubectl debug` does.
   func probe(beside pod: ObjectKey, _ arguments: [String]) async throws -> [ProbeResult] {
     let (id, name) = (ObjectID(.pods, pod), "starling-probe-\(UInt16.random(in: 0...UInt16.max))")

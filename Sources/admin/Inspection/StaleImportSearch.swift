@@ -29,7 +29,8 @@ struct StaleImportSearch: Sendable {
       guard let objects else { return [] }
       // Read earlier, they would lack an endpoint that has just been added.
       let (blocks, offered) = (try? await exports(outside: silent.union([cluster]))) ?? ([], [])
-      return StaleImports.findings(in: cluster, objects, blocks: blocks, offered: offered)
+      return StaleImports.findings(
+        in: cluster, context: context, objects, blocks: blocks, offered: offered)
     }.flatMap { $0 }
   }
 

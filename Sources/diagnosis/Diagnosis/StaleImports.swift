@@ -13,9 +13,10 @@ public enum StaleImports {
       FindingCode(rawValue: finding.code))
   }
 
-  /// Returns attributed findings. `StaleEndpoints` describes the parameters.
+  /// Returns attributed findings. `StaleEndpoints` describes `blocks` and `offered`.
   public static func findings(
-    in cluster: String, _ objects: ClusterObjects, blocks: [IPPrefix], offered: Set<IPAddress>
+    in cluster: String, context: String, _ objects: ClusterObjects, blocks: [IPPrefix],
+    offered: Set<IPAddress>
   ) -> [Finding] {
     let stale = StaleEndpoints(objects, blocks: blocks, offered: offered)
     let withdrawn = stale.withdrawn.sorted { $0.key < $1.key }.map { service, addresses in
@@ -23,7 +24,7 @@ public enum StaleImports {
       let more = addresses.count > 4 ? " and \(addresses.count - 4) more" : ""
       return Finding(
         .endpointsStale, "service/\(service)",
-        "its clients still get \(shown)\(more), which the exporter has withdrawn or finds dead; "
+        "under one of its names, clients still get \(shown)\(more), which the exporter has withdrawn or finds dead; "
           + "those requests fail unless the exporter has a successor, or the client's node avoids the address"
       )
     }
@@ -31,9 +32,14 @@ public enum StaleImports {
       Finding(
         .failbackStalled, "service/\(service)",
         "it has a Pod again, but the endpoints of other clusters are still ready; "
-          + "clients outside of the slice fail when they get one of those",
+          + "clients outside of the slice fail when they get one of those, and all clients once it has gone",
         facts: Facts(namespace: service.namespace, service: service.name))
     }
-    return (withdrawn + unyielding).bounded.map { $0.attributed(to: cluster) }
+    return (withdrawn + unyielding).bounded.map { finding in
+      var out = finding.attributed(to: cluster)
+      // The other clusters have objects with the same labels.
+      if !out.command.isEmpty { out.command += " --context \(context)" }
+      return out
+    }
   }
 }

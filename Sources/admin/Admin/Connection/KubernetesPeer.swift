@@ -57,6 +57,9 @@ package enum KubernetesPeer {
       fix = "`\(describe)` says why it does not start."
       if pod.isTerminating { fix += " \(cure(pod.key, address))" }
     }
+    if pods.isEmpty {
+      fix += "\n`starling doctor` with the context of another member shows what fails here."
+    }
     throw AdminError(.unreachable, "\(address): no peer runs in this cluster", fix: fix)
   }
 
