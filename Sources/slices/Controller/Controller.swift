@@ -143,8 +143,9 @@ public struct Controller: Sendable {
     case (.configured(let report), .configuring(let pass)):
       announce(report, pass, now: now, effects: &effects)
     case (.recalled(let inherited), .recalling(let fallback, let slices)):
+      let given = slices == .all ? inherited?.shortLived : inherited
       let table =
-        inherited.map { NamingTable($0, configuration, only: slices, beside: fallback) } ?? fallback
+        given.map { NamingTable($0, configuration, only: slices, beside: fallback) } ?? fallback
       if let table { effects.append(.serveNames(table)) }
       endPass(now: now)
     case (.tick, _), (.snapshot, _), (.observed, _), (.configured, _), (.recalled, _): break
@@ -323,7 +324,7 @@ public struct Controller: Sendable {
     reportFailures(report.failures, pass.observation, effects: &effects)
     publish(report, pass, now: now, effects: &effects)
     awaited.formUnion(pass.observation.change?.slices ?? Set(view.slices.keys))
-    if !report.isLagging, pass.peer.standing.mayPublish {
+    if !report.isLagging, !report.hasInherited, pass.peer.standing.mayPublish {
       var unserved = pass.unconnected.union(report.unsettled).union(report.failures.keys)
       unserved.formUnion(pass.peer.doubt.slices.filter(\.value.isReadOnly).keys)
       // One peer's report counts for its cluster, so a follower waits for the leader's exports.

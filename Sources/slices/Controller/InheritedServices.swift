@@ -28,6 +28,16 @@ public struct InheritedServices: Sendable {
     self.addresses = addresses
   }
 
+  /// The same for a peer that has just started. Objects lag while no leader writes, and exporters serve a withdrawn
+  /// address only for little more than the TTL.
+  var shortLived: InheritedServices {
+    var out = self
+    for index in slices.indices {
+      out.slices[index].dns.ttl = min(slices[index].dns.ttl, .seconds(1))
+    }
+    return out
+  }
+
   /// Returns the services of a slice whose names may differ from the earlier ones; `nil` if all may.
   public func changes(in slice: SliceView, since old: InheritedServices) -> Set<ServiceName>? {
     guard let before = old.slices.first(where: { $0.name == slice.name }), before.dns == slice.dns,
