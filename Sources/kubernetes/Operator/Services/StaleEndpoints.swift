@@ -13,6 +13,8 @@ public struct StaleEndpoints: Sendable {
   /// The Services whose borrowed endpoints have not yielded to their own Pods.
   public private(set) var unyielding: Set<ServiceName> = []
 
+  /// Compares what clients get with what other clusters offer.
+  ///
   /// - Parameters:
   ///   - blocks: of the other clusters whose exports are known.
   ///   - offered: the endpoints in those blocks that are ready, and do not fail their probes.
