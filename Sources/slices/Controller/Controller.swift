@@ -42,7 +42,8 @@ public struct Controller: Sendable {
     case observing(PeerSnapshot, Observation)
     case configuring(Pass)
     /// The table is served if the platform has inherited nothing, and for the slices that are not among `slices`.
-    case recalling(fallback: NamingTable?, slices: Changes<String>)
+    /// The effects follow the names.
+    case recalling(fallback: NamingTable?, slices: Changes<String>, then: [Effect] = [])
   }
 
   /// The part of a pass that waits for the platform's report.
@@ -142,11 +143,12 @@ public struct Controller: Sendable {
       plan(local, peer, observation, now: now, effects: &effects)
     case (.configured(let report), .configuring(let pass)):
       announce(report, pass, now: now, effects: &effects)
-    case (.recalled(let inherited), .recalling(let fallback, let slices)):
+    case (.recalled(let inherited), .recalling(let fallback, let slices, let later)):
       let given = slices == .all ? inherited?.shortLived : inherited
       let table =
         given.map { NamingTable($0, configuration, only: slices, beside: fallback) } ?? fallback
       if let table { effects.append(.serveNames(table)) }
+      effects += later
       endPass(now: now)
     case (.tick, _), (.snapshot, _), (.observed, _), (.configured, _), (.recalled, _): break
     }
@@ -324,6 +326,7 @@ public struct Controller: Sendable {
     reportFailures(report.failures, pass.observation, effects: &effects)
     publish(report, pass, now: now, effects: &effects)
     awaited.formUnion(pass.observation.change?.slices ?? Set(view.slices.keys))
+    var inForce: [Effect] = []
     if !report.isLagging, !report.hasInherited, pass.peer.standing.mayPublish {
       var unserved = pass.unconnected.union(report.unsettled).union(report.failures.keys)
       unserved.formUnion(pass.peer.doubt.slices.filter(\.value.isReadOnly).keys)
@@ -333,10 +336,13 @@ public struct Controller: Sendable {
         unserved.formUnion(awaited.filter { drafts.all[.slice($0)]?.isEmpty == false })
       }
       awaited.formIntersection(unserved)
-      effects.append(.reportInForce(version: pass.peer.version, except: unserved))
+      inForce = [.reportInForce(version: pass.peer.version, except: unserved)]
     }
-    guard prefersInherited else { return endPass(now: now) }
-    phase = .recalling(fallback: table, slices: inherited)
+    guard prefersInherited else {
+      effects += inForce
+      return endPass(now: now)
+    }
+    phase = .recalling(fallback: table, slices: inherited, then: inForce)
     effects.append(.recall)
   }
 
