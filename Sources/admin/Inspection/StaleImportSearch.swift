@@ -15,7 +15,6 @@ struct StaleImportSearch: Sendable {
   /// The API server may be what is down.
   private static let timeLimit: Duration = .seconds(8)
 
-  /// A cluster that cannot be read has no further finding.
   func findings(after found: [Finding]) async -> [Finding] {
     let suspects = Set(found.filter(StaleImports.mayFollow).map(\.cluster))
     let known = (try? session.genesis()).map { session.knownContexts(of: $0) } ?? []
@@ -26,7 +25,12 @@ struct StaleImportSearch: Sendable {
       let objects = try? await firstAnswer(of: [context], limit: Self.timeLimit) {
         try await read($0)
       }
-      guard let objects else { return [] }
+      guard let objects else {
+        session.note(
+          "cannot read the EndpointSlices of \(cluster), so the Services that lose requests there are not named"
+        )
+        return []
+      }
       // Read earlier, they would lack an endpoint that has just been added.
       let (blocks, offered) = (try? await exports(outside: silent.union([cluster]))) ?? ([], [])
       return StaleImports.findings(

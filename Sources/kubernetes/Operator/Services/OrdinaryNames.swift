@@ -12,10 +12,10 @@ struct OrdinaryNames: Sendable {
   static let reclaimMilliseconds: UInt64 = 5_000
   private static let attemptMilliseconds: UInt64 = 250
 
-  /// What a pass knows about one service.
   /// How long a failover waits for a Service's first EndpointSlice, in case their controller is down.
   private static let listingMilliseconds: UInt64 = 2_000
 
+  /// What a pass knows about one service.
   struct Input {
     var parts: EndpointParts
     /// The slice of the service's namespace; `nil` if the namespace takes no part.
