@@ -222,10 +222,13 @@ class Cluster:
         def joined():
             if self.process.poll() is not None:
                 raise AssertionError(f"{self.name}: starlingd ended: {self.log_tail()}")
-            phase = self.api("/v1/status")["phase"]
+            status = self.api("/v1/status")
+            phase = status["phase"]
             if phase == "waiting":  # No other peer can admit the first one.
                 self.cli("admit", self.name, "--yes")
-            return phase == "joined"
+            if phase != "joined":
+                raise RuntimeError(f"it is {phase}: {status.get('detail')}")
+            return True
         try:
             eventually(joined, timeout, f"{self.name} joined")
         except TimeoutError as error:
