@@ -15,16 +15,18 @@ private struct Newcomer {
   private var counter: UInt64 = 0
   var stored = 0
 
-  init(isRestored: Bool = false) {
-    var configurations = [set.addCluster(1), set.addCluster(2)]
+  /// With `lacksAdmission` it has all but the changeset that admits its cluster.
+  init(isRestored: Bool = false, lacksAdmission: Bool = false) {
+    let own = lacksAdmission ? set.addCluster(1, peers: 2)[1] : set.addCluster(1)
+    var configurations = [own, set.addCluster(2)]
+    let kept = lacksAdmission ? set.history.dropFirst() : set.history.prefix(1)
     configurations[0].isRestored = isRestored
     configurations[0].membership.seeds = ["c2:7946"]
     for (index, configuration) in configurations.enumerated() {
       var state = ReplicatedState(
         genesis: set.genesis, crypto: SimulatedCrypto.crypto, cluster: configuration.cluster)
       var changes = StateChanges()
-      state.load(
-        Array(index == 0 ? set.history.prefix(1) : set.history[...]), now: now, changes: &changes)
+      state.load(index == 0 ? Array(kept) : set.history, now: now, changes: &changes)
       ids.append(SimulatedCrypto.crypto.nodeID(of: configuration.signer.publicKey))
       peers.append(Peer(configuration, state: state, crypto: SimulatedCrypto.crypto))
     }
@@ -95,6 +97,13 @@ private struct Newcomer {
     #expect(newcomer.peer.isBare)
     for _ in 0..<100 where newcomer.peer.isBare { newcomer.advance() }
     #expect(!newcomer.peer.isBare && newcomer.peer.isSynced(.clusterset))
+  }
+
+  @Test func aPeerFetchesTheLostAdmissionOfItsCluster() {
+    var newcomer = Newcomer(isRestored: true, lacksAdmission: true)
+    #expect(!newcomer.peer.state.isAdmitted("c1"))
+    for _ in 0..<100 { newcomer.advance() }
+    #expect(newcomer.peer.admitted[newcomer.peer.id] != nil && newcomer.peer.isSynced(.clusterset))
   }
 
   /// Sets that are never the same twice: what another had when it was asked is enough.

@@ -112,11 +112,15 @@ extension Peer {
     }
   }
 
+  /// A peer that has its grant may have lost the register that admits its cluster, and only others can return it.
+  /// They decide by their own state whether to answer.
+  private var sharesState: Bool { admitted[id] != nil || (!isJoining && ownGrant != nil) }
+
   private mutating func presenceChanged(
     of node: NodeID, from old: MemberState, to new: MemberState, now: Now,
     effects: inout [Effect]
   ) {
-    guard old.isPresent != new.isPresent, admitted[id] != nil else { return }
+    guard old.isPresent != new.isPresent, sharesState else { return }
     let peer = SyncPeer(id: node, roundTrip: membership.estimatedRTT(to: node))
     var out: [SyncEffect] = []
     for scope in scopes(sharedWith: node) {
@@ -190,7 +194,7 @@ extension Peer {
     held = next
     heldScopes = next.keys.sorted()
     confirmation?.hasChanged = true
-    guard admitted[id] != nil else { return perform(out, now: now, effects: &effects) }
+    guard sharesState else { return perform(out, now: now, effects: &effects) }
     for scope in heldScopes {
       guard let held = next[scope] else { continue }
       var holders = Holders(roster: admitted.roster)

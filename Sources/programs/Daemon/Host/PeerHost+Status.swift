@@ -287,7 +287,8 @@ extension Peer {
   /// Why others do not take this peer for a member any more; `nil`: they do.
   fileprivate var removal: String? {
     guard admitted[id] == nil else { return nil }
-    let grants = state.grants(of: configuration.signer.publicKey)
+    // The tokens that it sponsors name its key too, and are closed after their use.
+    let grants = state.grants(of: configuration.signer.publicKey).filter { $0.cluster != nil }
     let why =
       grants.lazy.compactMap { $0.void.map { "\($0)" } }.first
       ?? (grants.contains(where: \.isClosed)
