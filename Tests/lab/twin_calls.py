@@ -140,8 +140,13 @@ class Calls:
             flow = [one for one in self.all[first:] if (one.client, one.mode, one.target) == (client, mode, target)]
             return sum(not one.error and place in ("", one.place) for one in flow[-count:]) == count
         flows = [(client, mode) for client in clients or self._commands for mode in modes or self._modes]
-        eventually(lambda: all(is_served(*flow) for flow in flows), WAIT_SECONDS,
-                   f"answers of the {target} from {place or 'a Pod'}", 0.2)
+        try:
+            eventually(lambda: all(is_served(*flow) for flow in flows), WAIT_SECONDS,
+                       f"answers of the {target} from {place or 'a Pod'}", 0.2)
+        except TimeoutError as error:
+            last = {(one.client, one.mode): one.error or one.answer for one in self.all if one.target == target}
+            unserved = {flow: last.get(flow) for flow in flows if not is_served(*flow)}
+            raise TimeoutError(f"{error}; the last calls: {unserved}") from None
 
     def places(self) -> set[str]:
         """The places that have answered for the Service."""

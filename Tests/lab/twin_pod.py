@@ -3,7 +3,8 @@
     serve PLACE                    answers each line and each datagram at port 8080 with PLACE/HOSTNAME
     call MODE,LABEL,HOST,PORT ...  prints a Python list for each call, until its input ends
 
-Mode `new` connects for each call. `kept` keeps its connection until that fails, and `udp` keeps its socket."""
+Mode `new` connects for each call, and `kept` keeps its connection until that fails. `query` has a UDP socket for each
+call, and `udp` keeps its socket."""
 
 import contextlib
 import os
@@ -43,17 +44,18 @@ def serve(place: str) -> None:
 class Flow:
     def __init__(self, description: str) -> None:
         self._mode, self._label, host, port = description.split(",")
+        self._is_single = self._mode in ("new", "query")
         self._address = socket.getaddrinfo(host.encode(), int(port), socket.AF_INET)[0][4]
 
     def run(self, stop: threading.Event) -> None:
         while not stop.wait(PAUSE_SECONDS):
-            if self._mode == "new":
+            if self._is_single:
                 threading.Thread(target=self._session, args=[stop]).start()
             else:
                 self._session(stop)
 
     def _session(self, stop: threading.Event) -> None:
-        is_udp, previous, counted = self._mode == "udp", "", 0
+        is_udp, previous, counted = self._mode in ("udp", "query"), "", 0
         with socket.socket(type=socket.SOCK_DGRAM if is_udp else socket.SOCK_STREAM) as link:
             link.settimeout(PATIENCE_SECONDS)
             while True:
@@ -72,7 +74,7 @@ class Flow:
                         link.getsockname()[1]]
                 os.write(1, f"{line}\n".encode())
                 previous, counted = answer, repeats
-                if self._mode == "new" or (error and not is_udp) or stop.wait(PAUSE_SECONDS):
+                if self._is_single or (error and not is_udp) or stop.wait(PAUSE_SECONDS):
                     return
 
 

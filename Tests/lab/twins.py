@@ -21,7 +21,7 @@ from .twin_calls import IMPORT, SERVICE, TWIN, Call, Calls
 PROGRAM = pathlib.Path(twin_pod.__file__).read_text()
 GRACE_SECONDS = 8
 PROTOCOLS = {"web": "TCP", "echo": "UDP"}
-MODES = {"new": "web", "kept": "web", "udp": "echo"}
+MODES = {"new": "web", "kept": "web", "udp": "echo", "query": "echo"}
 # A Pod of the slice, a Pod outside of it, a Pod with hostNetwork, and a client of the load balancer.
 PODS = ("member", "outsider", "host")
 CLIENTS = (*PODS, "balancer")
@@ -141,15 +141,18 @@ class Twins:
         eventually(lambda: is_listed() == exists, WAIT_SECONDS, f"borrowed endpoints are {condition}: {exists}", 0.5)
 
     def wait_until_served(self) -> None:
-        calls = self.calls(modes=["new", "udp"])
-        calls.start()
-        try:
-            for target in (SERVICE, TWIN):
-                calls.wait_for_answers(target, "here", count=2)
-        finally:
-            calls.stop()
+        """A UDP flow that begins before kube-proxy knows a load balancer's address is never translated, with or
+        without Starling: only new endpoints make it forget flows (`ConntrackCleanupRequired` in its `pkg/proxy`)."""
+        for clients, datagrams in ((PODS, "udp"), (["balancer"], "query")):
+            calls = self.calls(clients, ["new", datagrams])
+            calls.start()
+            try:
+                for target in (SERVICE, TWIN):
+                    calls.wait_for_answers(target, "here", count=2)
+            finally:
+                calls.stop()
 
-    def calls(self, clients: Sequence[str] = CLIENTS, modes: Sequence[str] = tuple(MODES),
+    def calls(self, clients: Sequence[str] = CLIENTS, modes: Sequence[str] = ("new", "kept", "udp"),
               with_import: bool = False) -> Calls:
         """The clients keep the addresses that the Services have now."""
         def provisioned() -> dict[str, JSON] | None:
