@@ -125,9 +125,8 @@ class DataDirectory(unittest.TestCase):
         self.assertEqual(self.a.api("/v1/conflicts"), [])
         self.assertEqual(self.b.api("/v1/conflicts"), [])
 
-    @pytest.mark.full
-    def test_any_one_row_may_be_damaged(self):
-        """SQLite sees nothing wrong, and one of the rows is the peer's own grant."""
+    def each_damaged_row(self):
+        """Stops a, and alters the next row so that SQLite sees nothing wrong."""
         def query(*statement):
             with contextlib.closing(sqlite3.connect(self.data / "state.db")) as store, store:
                 return store.execute(*statement).fetchall()
@@ -137,7 +136,27 @@ class DataDirectory(unittest.TestCase):
         for key, body in rows:
             self.a.kill(15)
             query("UPDATE changeset SET body = ? WHERE id = ?", (body[:-1] + bytes([body[-1] ^ 1]), key))
+            yield body
+
+    @pytest.mark.full
+    def test_any_one_row_may_be_damaged(self):
+        """One of the rows is the peer's own grant."""
+        for _ in self.each_damaged_row():
             self.come_back()
+
+    @pytest.mark.slow
+    def test_a_damaged_state_stays_in_doubt_while_the_other_peer_is_away(self):
+        """Without the rows that admit b, a could take itself for the only peer."""
+        for body in self.each_damaged_row():
+            self.b.kill(15)
+            self.a.start()
+            scopes = clusters.eventually(lambda: self.a.api("/v1/status")["scopes"], 20, "a has its state")
+            self.assertNotIn("revoked", str(self.a.api("/v1/status")))
+            self.a.kill(15)
+            self.b.start()
+            self.b.wait_joined()
+            self.come_back()
+            self.assertFalse(any(scope["synced"] for scope in scopes), body)
 
     def test_a_store_of_a_later_release_is_refused(self):
         self.a.kill(15)

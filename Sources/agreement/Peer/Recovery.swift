@@ -5,7 +5,7 @@ internal import Slices
 
 /// The part of the state that a peer lacks at its start, and that other peers may have.
 public enum MissingState: String, Sendable {
-  /// The peer has at most its grants, and knows that it is not alone. It need not know their addresses.
+  /// The peer may have only its grants, and knows that it is not alone. It need not know their addresses.
   case all
   /// The peer has the clusterset scope from a `StateCopy`, so it knows the other peers, but no scope of a slice.
   case slices

@@ -5,6 +5,7 @@ internal import Logging
 internal import POSIX
 internal import Peer
 internal import PeerIO
+internal import Replication
 
 /// `identity.json` in the data directory: what makes this peer the one that it is. With it the peer needs
 /// no new token after it has lost its store, its key file or its CA. Kubernetes keeps the same text in a
@@ -13,6 +14,10 @@ enum IdentityFile {
   static let name = DataFiles.identity
 
   private static func path(_ directory: String) -> String { "\(directory)/\(name)" }
+
+  static func read(in directory: String) throws -> IdentityBundle {
+    try IdentityBundle(json: Files.read(path(directory), limit: IdentityBundle.limit).bytes)
+  }
 
   // MARK: Before the peer starts
 
@@ -23,8 +28,7 @@ enum IdentityFile {
   {
     let bundle: IdentityBundle
     do {
-      let content = try Files.read(path(store.directory), limit: IdentityBundle.limit)
-      bundle = try IdentityBundle(json: content.bytes)
+      bundle = try read(in: store.directory)
     } catch {
       if (error as? SystemError)?.isMissing != true {
         logger.warning("identity file not usable", metadata: ["error": "\(error)"])
@@ -132,13 +136,23 @@ extension PeerHost {
         from: store, genesis: identity.genesis, cluster: identity.cluster, now: now)
     }
     let first = try load()
-    guard first.lost > 0 || !first.report.unverified.isEmpty else { return first }
     do {
+      if first.lost > 0 || store.wasSalvaged { try noteLostPeers(of: identity, in: first) }
+      guard first.lost > 0 || !first.report.unverified.isEmpty else { return first }
       try IdentityFile.restore(to: store, hasDamagedRows: true, logger: logger)
     } catch StorageError.diskFull {
       return first
     }
     return try load()
+  }
+
+  /// A peer that has lost the admission of all others would confirm its damaged state by itself, and remove their services.
+  private func noteLostPeers(of identity: PeerIdentity, in loaded: StateLoading.Loaded) throws {
+    guard loaded.state.admittedPeers.keys.allSatisfy({ $0 == identity.key.publicKey }),
+      let bundle = try? IdentityFile.read(in: store.directory),
+      bundle.hasOthers, bundle.genesis == identity.genesis.bytes
+    else { return }
+    try store.setValue(Array(MissingState.all.rawValue.utf8), for: StoreMeta.missing)
   }
 
   /// Keeps the identity file up to date until the peer leaves. A peer that comes back without its store finds
