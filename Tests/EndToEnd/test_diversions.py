@@ -29,9 +29,12 @@ class Case(NodeCase):
         node = side.nodes[0]
 
         def rules():
-            listed = subprocess.run(node.host.command(TABLE), capture_output=True, text=True).stdout
+            # Without the option, each listing has another time at which a sticky client expires.
+            command = node.host.command(["nft", "--stateless", *TABLE[1:]])
+            listed = subprocess.run(command, capture_output=True, text=True).stdout
             return re.sub(r"meta time .*", "<the lease>", listed)
         before = rules()
+        self.assertEqual(rules(), before)
         entry = {"clusterIP": self.at(self.cluster_ip, 8000), "transport": "TCP", **fields}
         node.settings = {"diversions": [entry]} if fields else {}
         side.write()
@@ -85,6 +88,33 @@ class Diversions(Case):
         self.divert(a, permille=1000, **lists)
         node.remove()
         self.assertNotEqual(subprocess.run(node.host.command(TABLE), capture_output=True).returncode, 0)
+
+    @pytest.mark.slow
+    def test_an_agent_finds_kube_proxy_in_legacy_tables_and_comes_before_it(self):
+        family = self.family
+        a, b, both = self.sides("service")
+        node = a.nodes[0]
+        client, outsider = node.pod("client", "shop"), node.pod("outsider", "other")
+        self.serve(node.pod("local", "shop"), "local")
+        self.serve(b.nodes[0].pod("remote", "shop", export=77), "remote")
+        nat = [f"{family.table}tables-legacy", "-t", "nat"]
+        if subprocess.run(node.host.command([*nat, "-N", "KUBE-SERVICES-NOT"]), capture_output=True).returncode:
+            self.skipTest("it needs iptables-legacy")
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+
+        def is_found():
+            return json.loads((self.lab.directory / "a-node0.json.status").read_text()).get("kubeProxy")
+        self.reaches(client, family.at("b", 77), "remote")
+        self.assertFalse(is_found())
+        for rule in ("-N KUBE-SERVICES", "-A PREROUTING -j KUBE-SERVICES",
+                     f"-A KUBE-SERVICES -d {self.cluster_ip} -p tcp -j DNAT --to {self.at(family.pod(0, 4))}"):
+            node.host.check([*nat, *rule.split()])
+        clusters.eventually(is_found, 30, "the agent finds kube-proxy", 0.1)
+        self.divert(a, permille=1000, targets=[self.at(family.at("b", 77))])
+        self.assertEqual([set(self.answers(pod, 10)) for pod in (client, outsider)], [{"remote"}, {"local"}])
+        self.assertEqual(a.nodes[1].host.check(["cat", f"/proc/net/{family.table}_tables_names"]), "")
 
     def test_an_outsider_that_met_a_borrowed_endpoint_gets_a_new_choice(self):
         family = self.family

@@ -3,7 +3,7 @@ import Netlink
 import NetlinkIO
 internal import POSIX
 
-/// Finds out whether kube-proxy translates the calls of this node's Pods. Rules of `iptables-legacy` cannot be seen.
+/// Finds out whether kube-proxy translates the calls of this node's Pods.
 enum KubeProxy {
   /// The first is that of the modes iptables and IPVS (kubernetes/kubernetes, `pkg/proxy/*/proxier.go`).
   private static let chains: [(table: String, name: String)] = [
@@ -14,7 +14,23 @@ enum KubeProxy {
   /// projectcalico/calico, and `defaultHostGateway` in antrea-io/antrea.
   private static let rivals: [String] = ["cilium_host", "bpfin.cali", "antrea-gw0"]
 
-  static var isInUse: Bool { hasRules && rivals.allSatisfy { if_nametoindex($0) == 0 } }
+  /// The kernel gives a legacy table only whole. A larger one has thousands of rules, and counts as kube-proxy's unread.
+  private static let legacyLimit: Int = 1 << 20
+
+  /// `nil` if a table changed while it was read.
+  static var isInUse: Bool? {
+    guard rivals.allSatisfy({ if_nametoindex($0) == 0 }) else { return false }
+    return hasRules ? true : hasLegacyRules
+  }
+
+  private static var hasLegacyRules: Bool? {
+    for table in LegacyNATTable.all {
+      guard let size = table.size else { continue }
+      let isFound = size > legacyLimit ? true : table.hasChain(chains[0].name, size: size)
+      if isFound != false { return isFound }
+    }
+    return false
+  }
 
   private static var hasRules: Bool {
     chains.flatMap { NFTable.lookups(ofChain: $0.name, in: $0.table) }.contains {

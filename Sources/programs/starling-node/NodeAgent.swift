@@ -35,7 +35,7 @@ struct NodeAgent: ~Copyable {
   private var refusal = ""
   private var lastProblem = ""
   private var firewallProblem = ""
-  private var hasKubeProxy = KubeProxy.isInUse
+  private var hasKubeProxy = KubeProxy.isInUse ?? false
   /// The last failures of the steps without which slices still work, keyed by their consequence.
   private var shortcomings: [String: String] = [:]
   private var conflict = ""
@@ -82,7 +82,7 @@ struct NodeAgent: ~Copyable {
         countAccess()
         if document?.role == .node {
           firewallProblem = (try? kernel?.firewallProblem()) ?? ""
-          hasKubeProxy = KubeProxy.isInUse
+          hasKubeProxy = KubeProxy.isInUse ?? hasKubeProxy
         }
       }
       if isDirty || isCheck { pass(isCheck: isCheck) }
