@@ -32,6 +32,17 @@ import Testing
     #expect(try examine(offered: []).withdrawn == [web: remote])
   }
 
+  @Test mutating func anOwnPodThatOnlyTheNodesStillListIsStale() throws {
+    let diversion: JSON = [
+      "service": "shop/web", "clusterIP": "10.96.0.9:80", "transport": "TCP", "permille": 0,
+      "local": ["192.168.0.3:80"],
+    ]
+    world.put(.nodeTables, "", "blue", ["spec": ["diversions": [diversion]]], in: "a")
+    #expect(try examine(offered: remote).withdrawn[web]?.map(\.description) == ["192.168.0.3"])
+    world.endpoints("web", in: "a", [("192.168.0.3", "", true)])
+    #expect(try examine(offered: remote).withdrawn.isEmpty)
+  }
+
   @Test mutating func aFirstPodIsReportedUntilAPeerHasFollowedIt() throws {
     #expect(try examine(offered: remote).unyielding.isEmpty)
     world.endpoints("web", in: "a", [("192.168.0.3", "", true)])

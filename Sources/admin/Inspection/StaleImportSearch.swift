@@ -9,6 +9,9 @@ internal import KubernetesIO
 
 /// Reads what `StaleImports` needs: the exports from a peer, and the objects of each cluster whose peers may not write.
 struct StaleImportSearch: Sendable {
+  private typealias Listing = (cluster: String, context: String, objects: ClusterObjects)
+  private struct TooManyObjects: Error {}
+
   let session: AdminSession
 
   private static let (clusterLimit, objectLimit) = (8, 20_000)
@@ -21,34 +24,44 @@ struct StaleImportSearch: Sendable {
     let places = Array(known.filter { suspects.contains($0.cluster) }.prefix(Self.clusterLimit))
     let silent = Set(
       found.filter { $0.code == FindingCode.peerUnreachable.rawValue }.map(\.cluster))
-    return await places.concurrentMap { cluster, context -> [Finding] in
+    let listed = await places.concurrentMap { cluster, context -> Listing? in
       let objects = try? await firstAnswer(of: [context], limit: Self.timeLimit) {
         try await read($0)
       }
-      guard let objects else {
-        session.note(
-          "cannot read the EndpointSlices of \(cluster), so the Services that lose requests there are not named"
-        )
-        return []
-      }
-      // Read earlier, they would lack an endpoint that has just been added.
-      let (blocks, offered) = (try? await exports(outside: silent.union([cluster]))) ?? ([], [])
+      if objects == nil { noteGap("all EndpointSlices of \(cluster)") }
+      return objects.map { (cluster, context, $0) }
+    }.compactMap { $0 }
+    guard !listed.isEmpty else { return [] }
+    // Read earlier, they would lack an endpoint that has just been added.
+    let exports = try? await exports()
+    if exports == nil { noteGap("the exports") }
+    return listed.flatMap { cluster, context, objects in
+      let others = (exports?.blocks ?? [:]).filter { $0.key != cluster && !silent.contains($0.key) }
       return StaleImports.findings(
-        in: cluster, context: context, objects, blocks: blocks, offered: offered)
-    }.flatMap { $0 }
+        in: cluster, context: context, objects, blocks: others.flatMap(\.value),
+        offered: exports?.offered ?? [])
+    }
   }
 
-  private func exports(outside clusters: Set<String>) async throws -> ([IPPrefix], Set<IPAddress>) {
+  private func noteGap(_ what: String) {
+    session.note("cannot read \(what), so Services that lose requests may not be named")
+  }
+
+  /// The blocks are keyed by cluster.
+  private func exports() async throws -> (blocks: [String: [IPPrefix]], offered: Set<IPAddress>) {
     try await session.withPeer { peer in
       // A peer knows only the exports of its own slices.
       let slices = try await peer.get("/v1/slices", as: [APISlice].self).filter {
         $0.state == .active
       }
-      let members = slices.flatMap(\.members).filter { !clusters.contains($0.cluster) }
-      let blocks = members.compactMap(\.blockCIDR) + members.flatMap { $0.furtherBlockCIDRs ?? [] }
+      var blocks: [String: [IPPrefix]] = [:]
+      for member in slices.flatMap(\.members) {
+        let texts: [String] = [member.blockCIDR ?? ""] + (member.furtherBlockCIDRs ?? [])
+        blocks[member.cluster, default: []] += texts.compactMap { IPPrefix($0) }
+      }
       let offered = try await peer.get("/v1/services", as: [APIService].self)
         .flatMap(\.exporters).flatMap(\.endpoints).filter { $0.ready && $0.health != "failing" }
-      return (blocks.compactMap { IPPrefix($0) }, Set(offered.compactMap { IPAddress($0.address) }))
+      return (blocks, Set(offered.compactMap { IPAddress($0.address) }))
     }
   }
 
@@ -56,9 +69,9 @@ struct StaleImportSearch: Sendable {
     let client = ClusterClient(context, try session.clusterAccess(context))
     var objects = ClusterObjects()
     for type in StaleImports.types {
-      for object in try await client.list(type, most: Self.objectLimit) {
-        objects.put(object, type)
-      }
+      let found = try await client.list(type, most: Self.objectLimit + 1)
+      guard found.count <= Self.objectLimit else { throw TooManyObjects() }
+      for object in found { objects.put(object, type) }
     }
     return objects
   }

@@ -24,7 +24,7 @@ public enum StaleImports {
       let more = addresses.count > 4 ? " and \(addresses.count - 4) more" : ""
       return Finding(
         .endpointsStale, "service/\(service)",
-        "under one of its names, clients still get \(shown)\(more), which the exporter has withdrawn or finds dead; "
+        "under one of its names, clients still get \(shown)\(more), which are withdrawn or dead; "
           + "those requests fail unless the exporter has a successor, or the client's node avoids the address"
       )
     }
@@ -38,8 +38,13 @@ public enum StaleImports {
     return (withdrawn + unyielding).bounded.map { finding in
       var out = finding.attributed(to: cluster)
       // The other clusters have objects with the same labels.
-      if !out.command.isEmpty { out.command += " --context \(context)" }
+      if !out.command.isEmpty { out.command += " --context \(shellWord(context))" }
       return out
     }
+  }
+
+  private static func shellWord(_ text: String) -> String {
+    let isPlain = text.allSatisfy { $0.isLetter || $0.isNumber || "-_.:/@".contains($0) }
+    return isPlain ? text : "'\(text.map { $0 == "'" ? #"'\''"# : "\($0)" }.joined())'"
   }
 }
