@@ -513,4 +513,9 @@ MUTANTS = [
         "if !ready.isEmpty,",
         "if !MUTANT, !ready.isEmpty,",
     ),
+    (
+        "twins: nodes have no local Pods for outside clients", BORROWED,
+        "local: isProxied && !hasDoor && !far.isEmpty ? near : []",
+        "local: isProxied && !hasDoor && !far.isEmpty && !MUTANT ? near : []",
+    ),
 ]

@@ -29,6 +29,7 @@ final class KubernetesCluster: TrafficCluster {
     nodes = plan.clusters[site.index].ruleDelays.enumerated().map {
       SimulatedNode(name: "node-\($0)", agentDelay: $1, server: server, site: site, workloads)
     }
+    for node in nodes { node.findsKubeProxy = plan.twins?.findsKubeProxy ?? true }
     server.onChange = { [unowned self] in objectChanged($0) }
     createNodes()
     application.install()

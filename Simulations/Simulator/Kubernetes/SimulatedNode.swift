@@ -18,6 +18,7 @@ final class SimulatedNode {
   private var stall = Instant.zero..<Instant.zero
   /// The time since which no gateway has answered.
   var gatewayLoss: Instant?
+  var findsKubeProxy = true
 
   private let network: ObjectID
   private let server: SimulatedAPIServer
@@ -164,7 +165,7 @@ final class SimulatedNode {
   private func acknowledge(then done: @escaping () -> Void) {
     site.after(site.delay(upTo: .milliseconds(100))) { [self] in
       var acknowledgement = NodeAcknowledgement(generation: applied?.generation)
-      acknowledgement.hasKubeProxy = true
+      acknowledgement.hasKubeProxy = findsKubeProxy
       if !prober.results.outcomes.isEmpty { acknowledgement.probes = prober.results.json }
       server.patch(network, ["status": acknowledgement.patch])
       site.after(.milliseconds(400), done)

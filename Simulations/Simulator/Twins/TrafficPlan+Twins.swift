@@ -20,10 +20,15 @@ extension TrafficPlan {
     var quota: Int?
     /// The slice's `traffic.followReplicas`.
     var followsReplicas: Bool
+    /// False if the agents cannot tell that kube-proxy is in use, as beside Cilium.
+    var findsKubeProxy: Bool
 
+    /// True if kube-proxy has borrowed endpoints ready beside the Service's own.
+    var mixesEndpoints: Bool { kind == .spanning && !findsKubeProxy }
     var service: Service { kind == .headless ? .db : .api }
     var description: String {
       "\(service) has a twin and \(kind.rawValue)" + (followsReplicas ? "; followReplicas" : "")
+        + (mixesEndpoints ? "; agents do not find kube-proxy" : "")
         + (quota.map { "; c1 has a quota of \($0) Services" } ?? "")
     }
   }
@@ -42,7 +47,7 @@ extension TrafficPlan {
     ]
     let twins = Twins(
       kind: rng.pick(kinds) ?? .clusterIP, quota: rng.happens(0.2) ? 3 + rng.below(3) : nil,
-      followsReplicas: rng.happens(0.7))
+      followsReplicas: rng.happens(0.7), findsKubeProxy: seed % 3 != 1)
     var clusters = (0..<(rng.happens(0.2) ? 3 : 2)).map { cluster($0, &rng) }
     clusters[0].isHost = false
     for index in clusters.indices {

@@ -33,6 +33,10 @@ struct TwinVerdicts {
   private var answered: Set<IPAddress> = []
   /// When each slice address last led to a live Pod.
   private var lastAlive: [IPAddress: Instant] = [:]
+  /// When each local address last belonged to a Pod that its kubelet called serving.
+  private var lastServing: [IPAddress: Instant] = [:]
+  /// When each node last had a list of local Pods, or needed none because kube-proxy used no borrowed endpoint.
+  private var lastInStep: [Int: Instant] = [:]
   private var doctor = SimulatedDoctor()
   private var (hasReadyPod, hasRunningPod) = (true, true)
   /// When the Service last got its first ready Pod, and when it last lost its last one.
@@ -78,12 +82,17 @@ struct TwinVerdicts {
     }
     for (index, node) in cluster.nodes.enumerated() {
       let service = node.service(twins.service.rawValue)
+      let list = service?.clusterIP.flatMap { node.diversion(of: $0)?.local } ?? []
+      if !list.isEmpty || service?.backends.contains(where: \.isSliceAddress) != true {
+        lastInStep[index] = now
+      }
       let diverted = service?.clusterIP.flatMap { node.diversion(of: $0)?.targets } ?? []
       let unlisted = Set(diverted).subtracting(service?.serving ?? [])
       let known = unlistedSince[index] ?? [:]
       unlistedSince[index] = unlisted.reduce(into: [:]) { [now] in $0[$1] = known[$1] ?? now }
     }
     let pods = cluster.workloads.pods.filter { $0.service == twins.service && $0.isSelected }
+    for pod in pods where pod.isServing { lastServing[pod.address] = now }
     let ready = outage([.service], lag: .zero) == nil ? pods.count(where: \.isReady) : 0
     if exchange(&hasReadyPod, with: ready > 0) != (ready > 0) {
       if hasReadyPod { lastArrival = now } else { lastDeparture = now }
@@ -136,15 +145,39 @@ struct TwinVerdicts {
 
   /// Judges a connection that fails.
   func onFailure(of route: TwinRule.Route) -> Verdict {
-    guard route.address.isSliceAddress else { return .violation }
+    guard route.address.isSliceAddress else { return onLocalFailure(route) }
     return route.client == .member ? onRemoteFailure(route) : onStrayOutsider(route)
   }
+
+  /// A list that stays old has to be named. A stalled agent has a finding of its own.
+  private func onLocalFailure(_ route: TwinRule.Route) -> Verdict {
+    guard route.isDiverted, route.client != .member else { return .violation }
+    let served = lastServing[route.address] ?? .zero
+    let isLagging = outage(agent(of: route)) ?? now < served + Self.nodeLag
+    return isLagging || isRecent(doctor.withdrawn[route.address]) ? onMixedEndpoints : .violation
+  }
+
+  private var onMixedEndpoints: Verdict {
+    guard twins.mixesEndpoints, case .allowed = ifReported("RemoteEndpoints") else {
+      return .violation
+    }
+    return .reported(.spanWithoutLabel)
+  }
+
+  private func isOutOfStep(_ route: TwinRule.Route) -> Bool {
+    guard let last = lastInStep[route.node], last < now else { return false }
+    let since = outage([.peers, .apiServer] + agent(of: route)) ?? now
+    return since < max(last, lastArrival) + Self.nodeLag
+  }
+
+  /// Only the first node's agent stalls.
+  private func agent(of route: TwinRule.Route) -> [Outages.Part] { route.node == 0 ? [.agent] : [] }
 
   private func onStrayOutsider(_ route: TwinRule.Route) -> Verdict {
     if twins.kind == .headless { return ifReported("RemoteMembers") }
     if isFirstPodNew { return .allowed }
-    return isFirstPodUnheeded && isRecent(doctor.unyielding)
-      ? .reported(.outsiderAtFirstPod) : .violation
+    if isFirstPodUnheeded, isRecent(doctor.unyielding) { return .reported(.outsiderAtFirstPod) }
+    return isOutOfStep(route) ? onMixedEndpoints : .violation
   }
 
   /// A Service that is meant for the slice's clients alone has to say so in an Event.
@@ -210,7 +243,8 @@ struct TwinVerdicts {
     }
     // kube-proxy has chosen it, and the node knows no own Pod, or has no agent.
     let isHelpless = !hadAlternative || (route.node == 0 && outage([.agent]) != nil)
-    return isHelpless && isFirstPodUnheeded ? onStaleList(route, of: remote) : .violation
+    let isListed = twins.mixesEndpoints || isFirstPodUnheeded
+    return isHelpless && isListed ? onStaleList(route, of: remote) : .violation
   }
 
   /// Returns the time since which one of these parts has been out; `nil` if all work.
