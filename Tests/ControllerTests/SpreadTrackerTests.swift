@@ -131,6 +131,20 @@ private struct SpreadWorld {
     #expect(spread.run(for: 1) == 2 && spread.published?.ceiling == 1)
   }
 
+  @Test(arguments: [(true, 1), (false, 2)])
+  func aRolloutBeginsAgainOnlyAfterAPause(isPaused: Bool, count: Int) throws {
+    var spread = try SpreadWorld()
+    (spread.own.fitting, spread.own.ready) = (1, 1)
+    spread.run(for: 95)
+    let rollout = LocalDeployment.Rollout(oldPods: 1, maxUnavailable: 1)
+    spread.own.rollout = rollout
+    #expect(spread.run(for: 1) == 1)
+    (spread.own.rollout, spread.own.isPaused) = (nil, isPaused)
+    #expect(spread.run(for: 11) == 2)
+    (spread.own.rollout, spread.own.isPaused, spread.own.ready) = (rollout, false, 1)
+    #expect(spread.run(for: 1) == count)
+  }
+
   @Test func aCeilingRisesOnceTheRoomHasLastedOrThePodIsReady() throws {
     var spread = try SpreadWorld { $0.replicas = 12 }
     spread.run(for: 2)

@@ -182,6 +182,7 @@ struct WorkloadReader: Sendable {
     let lacksRoom = pending > 0 || deployment.exceedsQuota
     if lacksRoom, fitting < workload.replicas { workload.fitting = fitting }
     workload.lacksClaim = lackingClaims.contains(deployment.key)
+    workload.isPaused = deployment.isPaused
     guard deployment.isRollingOut, !deployment.isPaused else { return }
     let oldPods = Int(deployment.existingReplicas - deployment.updatedReplicas)
     let isFull = oldPods > 0 && fitting == workload.replicas && lacksRoom && !workload.lacksClaim

@@ -28,6 +28,8 @@ public struct LocalDeployment: Hashable, Sendable {
 
   public var state: ReplicaReport.State
   public var cap = 0
+  /// A paused Deployment has no `rollout` until it is resumed.
+  public var isPaused = false
   /// The number that Starling sets: the Deployment's replicas, or the minimum of its autoscaler.
   public var count = 0
   /// The UID of the object that has `count`.

@@ -29,7 +29,7 @@ struct RoomTracker: Sendable {
   private(set) var peak = 0
 
   private var previous: LocalDeployment?
-  /// The revision of the rollout under way.
+  /// The revision of the last rollout. An API server that lags can show a finished one again, which is not a new one.
   private var revision: String?
   /// The count when the rollout was found blocked, and the fewest Pods that stay whatever the spread's minimum is.
   private var blocked: (replicas: Int, least: Int)?
@@ -64,7 +64,8 @@ struct RoomTracker: Sendable {
       }
       limit(rollout, of: workload, spread, published: published, &waits)
     } else {
-      (peak, revision) = (workload.ready, nil)
+      peak = workload.ready
+      if workload.isPaused { revision = nil }
       release(&waits)
     }
     if let retry, waits.hasPassed(retry.until) || workload.ready > retry.room { self.retry = nil }
