@@ -88,11 +88,19 @@ import Testing
     #expect(demoted == ["b", "c"])
     #expect(try world.answers() == ["b", "c"])
     // It finds the others again one by one.
-    hear("b", for: .seconds(4))
+    hear("b", for: .seconds(9))
+    hear("b", "c", for: .seconds(4))
     #expect(demoted == ["b", "c"])
-    hear("b", for: .seconds(1))
+    hear("b", "c", for: .seconds(1))
     #expect(demoted == [])
-    hear("b", for: .seconds(10))
+  }
+
+  @Test(arguments: [14, 20]) mutating func theEndOfACutBringsNoSilentClusterBack(seconds: Int) {
+    hear(for: .seconds(seconds))
+    for _ in 0..<15 {
+      hear("b", for: .seconds(1))
+      #expect(demoted?.contains("c") == true)
+    }
     #expect(demoted == ["c"])
   }
 

@@ -6,13 +6,15 @@ struct SilenceTracker: Sendable {
   static let patience: Duration = .seconds(15)
   /// How long a demotion outlasts the silence. A peer is heard before it has read and published its present endpoints.
   static let probation: Duration = .seconds(5)
+  /// How long gossip gets to find the other clusters after a cut, once it has found the first.
+  private static let searchTime: Duration = .seconds(10)
 
   var demoted: Set<String> { silent.union(probations.keys).union(lostTogether) }
 
   private var silent: Set<String> = []
   /// The end of the demotion of each cluster that is heard again.
   private var probations: [String: Instant] = [:]
-  /// The time at which each unheard cluster will be demoted.
+  /// The time at which each unheard cluster will be demoted, unless this peer is cut off.
   private var deadlines: [String: Instant] = [:]
   /// The time until which each inherited demotion ends only by an answer to this peer's own probe. A new process learns of
   /// members from others, and takes a dead one for alive at first.
@@ -21,9 +23,13 @@ struct SilenceTracker: Sendable {
   private var lostTogether: Set<String> = []
   /// The time at which that demotion begins, or else ends.
   private var turn: Instant?
+  private var isCutOff = false
+  /// The clusters that gossip has yet to find after the cut. `lostTogether` waits for them.
+  private var sought: Set<String> = []
 
   var nextDeadline: Instant {
-    (Array(deadlines.values) + doubts.values + probations.values + [turn ?? .distantFuture]).min()
+    let running: [Instant] = isCutOff ? [] : Array(deadlines.values)
+    return (running + doubts.values + probations.values + [turn ?? .distantFuture]).min()
       ?? .distantFuture
   }
 
@@ -44,13 +50,19 @@ struct SilenceTracker: Sendable {
     silent = silent.union(inherited).intersection(unheard)
     let waiting = unheard.subtracting(silent)
     // If several clusters fall silent and none is left, the likely cause is here.
-    let isCutOff = waiting.count > 1 && unheard == others
-    follow(isCutOff ? waiting : [], now: now)
-    deadlines = (isCutOff ? [] : waiting).reduce(into: [:]) { [deadlines] next, cluster in
+    let wasCutOff = exchange(&isCutOff, with: waiting.count > 1 && unheard == others)
+    deadlines = waiting.reduce(into: [:]) { [deadlines] next, cluster in
       next[cluster] = deadlines[cluster] ?? now + Self.patience
+    }
+    guard !isCutOff else { return follow(waiting, now: now) }
+    if wasCutOff, !lostTogether.isEmpty {
+      sought = waiting
+      deadlines = deadlines.mapValues { _ in now + Self.searchTime }
     }
     silent.formUnion(deadlines.filter { $0.value <= now }.keys)
     deadlines = deadlines.filter { $0.value > now }
+    sought.formIntersection(deadlines.keys)
+    follow(sought.isEmpty ? [] : lostTogether, now: now)
   }
 
   /// The endpoints of all other clusters are out of date for a peer that is cut off, so its own come first. The others are
