@@ -36,20 +36,6 @@ struct Outages {
     all.append(Outage(part: part, cluster: cluster, start: start, length: length))
   }
 
-  /// Returns the time at which a part last came back, without its recovery.
-  func lastReturn(of part: Part, in cluster: Int, at time: Instant) -> Instant? {
-    all.filter { $0.part == part && $0.cluster == cluster }.map { $0.start + $0.length }
-      .filter { $0 <= time }.max()
-  }
-
-  /// Returns true if one of the parts is out at that time, without its recovery.
-  func isDown(_ parts: [Part], in cluster: Int, at time: Instant) -> Bool {
-    all.contains {
-      parts.contains($0.part) && $0.cluster == cluster
-        && ($0.start..<$0.start + $0.length).contains(time)
-    }
-  }
-
   /// Returns the start of an unbroken row of outages whose effect, which lasts `lag` longer, reaches `time`.
   func start(of parts: [Part], in clusters: [Int], at time: Instant, lag: Duration) -> Instant? {
     let earliest = all.filter {

@@ -16,6 +16,8 @@ final class TwinRule {
     var node: Int
     var address: IPAddress
     var isDiverted: Bool
+    /// The remote endpoint in whose place the node's agent has chosen `address`.
+    var avoided: IPAddress?
   }
 
   private unowned let rehearsal: TrafficRehearsal
@@ -142,7 +144,7 @@ final class TwinRule {
     return targets?.map {
       Route(
         client: route.client, node: route.node, address: cluster.server(of: $0)?.target ?? $0,
-        isDiverted: true)
+        isDiverted: true, avoided: route.address)
     } ?? [route]
   }
 

@@ -151,8 +151,16 @@ struct TwinVerdicts {
 
   /// A list that stays old has to be named. A stalled agent has a finding of its own.
   private func onLocalFailure(_ route: TwinRule.Route) -> Verdict {
-    guard route.isDiverted, route.client != .member else { return .violation }
     let served = lastServing[route.address] ?? .zero
+    // kube-proxy has chosen a dead remote endpoint, and the node knows only the Pods that the last leader has exported.
+    if twins.mixesEndpoints, let avoided = route.avoided, let remote = servers[avoided],
+      let since = outage([.peers, .apiServer]), since < served + Self.nodeLag
+    {
+      var first = route
+      first.address = avoided
+      return onStaleList(first, of: remote)
+    }
+    guard route.isDiverted, route.client != .member else { return .violation }
     let isLagging = outage(agent(of: route)) ?? now < served + Self.nodeLag
     return isLagging || isRecent(doctor.withdrawn[route.address]) ? onMixedEndpoints : .violation
   }
@@ -215,13 +223,6 @@ struct TwinVerdicts {
     if outage([.apiServer, .agent, .service], in: [remote]) != nil { return .allowed }
     for start in [outage([.peers], in: [remote]), outage([.gossip], in: [home, remote])] {
       if let start, now < start + Self.demotion + Self.nodeLag { return .allowed }
-    }
-    // `docs/guides/traffic.md`: a cluster that has heard no other takes all back, and demotes a silent one again.
-    if let end = rehearsal.outages.lastReturn(of: .gossip, in: home, at: now),
-      rehearsal.outages.isDown([.peers, .gossip], in: remote, at: end),
-      outage([.peers, .gossip], in: [remote]) != nil, now < end + Self.demotion + Self.nodeLag
-    {
-      return .allowed
     }
     // `docs/internals/nodes.md`: diversions outlive their agent by the time of their lease.
     if route.isDiverted, route.node == 0, outage([.agent]) != nil { return .allowed }
