@@ -109,6 +109,9 @@ struct Handshake: Sendable {
     deadline = deadline.map { max($0, min(time, lastDeadline)) }
   }
 
+  /// Takes back the time that was given to a far side which may have given up.
+  mutating func shorten(to time: Instant) { deadline = deadline.map { min($0, time) } }
+
   /// The key of datagrams under this salt, if it is the far side's in this attempt.
   func receiveKey(for salt: [UInt8]) -> [UInt8]? {
     peerSalt == salt ? receiveKey : nil

@@ -67,6 +67,8 @@ extension TunnelControl {
     if prefersOwnAttempt(link), var own = link.initiating {
       // The far side may have restarted in the middle of our attempt: asked again, it says so.
       own.stream.hurry(now)
+      // It cannot if it has moved too. A hello may be a replay, so it ends no attempt that still gets answers.
+      own.shorten(to: now + handshakeTimeout(of: link, now))
       send(&own, link, now, &effects)
       links[number]?.initiating = own
       return
