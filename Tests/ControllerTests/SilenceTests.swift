@@ -88,8 +88,7 @@ import Testing
     #expect(demoted == ["b", "c"])
     #expect(try world.answers() == ["b", "c"])
     // It finds the others again one by one.
-    hear("b", for: .seconds(9))
-    hear("b", "c", for: .seconds(4))
+    hear("b", for: .seconds(4))
     #expect(demoted == ["b", "c"])
     hear("b", "c", for: .seconds(1))
     #expect(demoted == [])

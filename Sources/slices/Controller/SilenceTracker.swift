@@ -6,8 +6,6 @@ struct SilenceTracker: Sendable {
   static let patience: Duration = .seconds(15)
   /// How long a demotion outlasts the silence. A peer is heard before it has read and published its present endpoints.
   static let probation: Duration = .seconds(5)
-  /// How long gossip gets to find the other clusters after a cut, once it has found the first.
-  private static let searchTime: Duration = .seconds(10)
 
   var demoted: Set<String> { silent.union(probations.keys).union(lostTogether) }
 
@@ -24,8 +22,6 @@ struct SilenceTracker: Sendable {
   /// The time at which that demotion begins, or else ends.
   private var turn: Instant?
   private var isCutOff = false
-  /// The clusters that gossip has yet to find after the cut. `lostTogether` waits for them.
-  private var sought: Set<String> = []
 
   var nextDeadline: Instant {
     let running: [Instant] = isCutOff ? [] : Array(deadlines.values)
@@ -56,13 +52,12 @@ struct SilenceTracker: Sendable {
     }
     guard !isCutOff else { return follow(waiting, now: now) }
     if wasCutOff, !lostTogether.isEmpty {
-      sought = waiting
-      deadlines = deadlines.mapValues { _ in now + Self.searchTime }
+      // Those that are not heard when the others return stay demoted.
+      deadlines = deadlines.mapValues { _ in now + Self.probation }
     }
     silent.formUnion(deadlines.filter { $0.value <= now }.keys)
     deadlines = deadlines.filter { $0.value > now }
-    sought.formIntersection(deadlines.keys)
-    follow(sought.isEmpty ? [] : lostTogether, now: now)
+    follow([], now: now)
   }
 
   /// The endpoints of all other clusters are out of date for a peer that is cut off, so its own come first. The others are
