@@ -14,6 +14,8 @@ struct HeldImport: Sendable {
   private var arrivals: [IPAddress: Instant] = [:]
   /// The time until which the former endpoints of each cluster may stay.
   private var standInEnds: [String: Instant] = [:]
+  /// Whether clients have a ready endpoint that does not wait, so that they need no former one.
+  private var hasBetter = false
 
   /// - Parameter exports: those that clients have now.
   init(_ exports: [ServiceExport]) { self.exports = exports }
@@ -23,7 +25,9 @@ struct HeldImport: Sendable {
 
   /// The longest wait, since this peer may just not see the leader's writes. Withdrawn endpoints serve only for
   /// `SliceView.withdrawalTime`.
-  private var patience: Duration { standInEnds.isEmpty ? .seconds(20) : .milliseconds(4_500) }
+  private var patience: Duration {
+    standInEnds.isEmpty || hasBetter ? .seconds(20) : .milliseconds(4_500)
+  }
 
   /// Lets those of the addresses that still wait do so for longer.
   mutating func postpone(_ addresses: Set<IPAddress>, to time: Instant) {
@@ -53,7 +57,7 @@ struct HeldImport: Sendable {
     }
     arrivals = releases.keys.reduce(into: [:]) { [arrivals] in $0[$1] = arrivals[$1] ?? now }
     let given = exchange(&exports, with: [])
-    let hasBetter = (current.flatMap(\.endpoints) + (own?.endpoints ?? [])).contains {
+    hasBetter = (current.flatMap(\.endpoints) + (own?.endpoints ?? [])).contains {
       $0.ready && !$0.isTerminating && $0.health != .failing && releases[$0.address] == nil
     }
     for var export in current {
