@@ -202,6 +202,13 @@ struct WorkloadReader: Sendable {
         rollout.isBlocked = isFull && !rollout.isHeldByFailedPods
       }
     }
+    // An old Pod that no node takes still counts against a quota, and stays for the same reason.
+    if deployment.exceedsQuota, rollout.maxUnavailable == 0, oldPods > 0, pending == oldPods,
+      fitting == workload.ready, fitting == workload.replicas - 1, fitting > 0
+    {
+      needsReplicaSets = true
+      rollout.isHeldByFailedPods = replicaSets.newest(of: deployment, in: objects)?.1 == fitting
+    }
     rollout.hasUnreadyPods =
       hasUnreadyPods || workload.lacksClaim
       || (deployment.hasRefusedPods && !deployment.exceedsQuota)
