@@ -84,6 +84,8 @@ package enum StoreMeta {
   package static let spareTokens = "spare-tokens"
   /// A `MissingState`.
   package static let missing = "missing-state"
+  /// Set when a store is salvaged, until the peer has judged what is left.
+  package static let salvaged = "salvaged"
   /// The static X25519 keys of the cluster's gateways; a missing one is made.
   package static func gatewayKey(_ index: Int) -> String {
     index == 0 ? "gateway-key" : "gateway-key-\(index)"

@@ -123,6 +123,8 @@ enum PeerStore {
       directory: configuration.dataDir, maximumBytes: configuration.limits.storeBytes)
     defer { store.handOverFiles() }
     for finding in store.findings { logger.warning("\(finding)") }
+    // On Kubernetes the store is opened again before the state is loaded.
+    if store.wasSalvaged { try store.setValue([1], for: StoreMeta.salvaged) }
     try IdentityFile.restore(to: store, logger: logger)
     return store
   }
@@ -135,15 +137,21 @@ extension PeerHost {
       try StateLoading.load(
         from: store, genesis: identity.genesis, cluster: identity.cluster, now: now)
     }
-    let first = try load()
+    var loaded = try load()
+    let isDamaged = try loaded.lost > 0 || store.value(StoreMeta.salvaged) != nil
     do {
-      if first.lost > 0 || store.wasSalvaged { try noteLostPeers(of: identity, in: first) }
-      guard first.lost > 0 || !first.report.unverified.isEmpty else { return first }
-      try IdentityFile.restore(to: store, hasDamagedRows: true, logger: logger)
+      if loaded.lost > 0 || !loaded.report.unverified.isEmpty {
+        try IdentityFile.restore(to: store, hasDamagedRows: true, logger: logger)
+        loaded = try load()
+      }
+      if isDamaged {
+        try noteLostPeers(of: identity, in: loaded)
+        try store.setValue(nil, for: StoreMeta.salvaged)
+      }
     } catch StorageError.diskFull {
-      return first
+      return loaded
     }
-    return try load()
+    return loaded
   }
 
   /// A peer that has lost the admission of all others would confirm its damaged state by itself, and remove their services.
