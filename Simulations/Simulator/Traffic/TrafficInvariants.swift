@@ -67,6 +67,10 @@ final class TrafficInvariants: Observer {
 
   /// 18: every request reaches a Pod that is ready or still serving. 37: no fault makes a filter refuse it.
   func checkRequests() {
+    // A Pod can be gone before the invariant applies to its cluster's clients.
+    for cluster in rehearsal.clusters {
+      for pod in cluster.workloads.pods where pod.isTerminating { ended[pod.address] = now }
+    }
     for (index, clients) in rehearsal.clients.enumerated() {
       clients.measureLag()
       if let address = clients.refused(.api) {
@@ -75,7 +79,7 @@ final class TrafficInvariants: Observer {
       for service in TrafficPlan.Service.allCases
       where rehearsal.expectations.mustSucceed(service, from: index, now: now) {
         let reason = clients.failure(calling: service, among: rehearsal.clusters) { address in
-          address.map { isLastResort($0, for: index) } ?? false
+          address.map { isLastResort($0) } ?? false
         }
         guard let reason else { continue }
         violate("18: a request of c\(index + 1) for \(service) fails: \(reason)")
@@ -84,14 +88,12 @@ final class TrafficInvariants: Observer {
   }
 
   /// A terminating Pod comes before an endpoint that fails its probes, and it exits before its kubelet reports that.
-  private func isLastResort(_ address: IPAddress, for client: Int) -> Bool {
+  private func isLastResort(_ address: IPAddress) -> Bool {
     let clusters = rehearsal.clusters
     guard clusters.contains(where: { $0.workloads.wrongProbes != nil }) else { return false }
     if let server = clusters.first(where: { $0.server(of: address) != nil }) {
       let target = server.server(of: address)?.target ?? address
       if let pod = server.workloads.pod(at: target), pod.isTerminating { ended[address] = now }
-    } else if clusters[client].workloads.pod(at: address)?.isTerminating == true {
-      ended[address] = now
     }
     return ended[address].map { now < $0 + rehearsal.plan.grace } ?? false
   }
