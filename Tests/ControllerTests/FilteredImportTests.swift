@@ -43,6 +43,31 @@ import Testing
     #expect(service?.export(of: "b")?.endpoints.map(\.isTerminating) == [false])
   }
 
+  @Test(arguments: [1, 2, 3])
+  mutating func clientsGetEachOfSeveralQuickReplacementsAfterItsWait(every seconds: Int) {
+    setMode("Enforce")
+    world.export([], from: "c")
+    world.pass()
+    var published = Array(repeating: world.published(by: "b").map(\.address), count: 3)
+    for second in 0..<12 {
+      world.export(["192.168.0.\(2 + second / seconds)"], from: "b")
+      published.append(world.published(by: "b").map(\.address))
+      let service = world.pass(after: .seconds(1)).plan?.viewOfClients.slices["blue"]?
+        .service(World.db)
+      #expect(service?.export(of: "b")?.endpoints.map(\.address) == published[second])
+    }
+    #expect(Set(published).count == 1 + 12 / seconds)
+  }
+
+  @Test mutating func anAddressThatClientsStillHaveReturnsWithoutAWait() {
+    setMode("Enforce")
+    world.pass()
+    world.export(["192.168.0.2"], from: "b")
+    #expect(world.pass().plan?.heldImports.isEmpty == false)
+    world.export(["192.168.0.1"], from: "b")
+    #expect(world.pass(after: .seconds(2)).plan?.heldImports == [:])
+  }
+
   @Test mutating func eachAddressWaitsItsOwnTime() throws {
     func given(after pause: Duration) -> Int? {
       let view = world.pass(after: pause).plan?.viewOfClients

@@ -5,15 +5,16 @@ internal import Slices
 ///
 /// Only new addresses wait. An endpoint that goes is gone at once, unless that leaves its export with new ones alone. It then
 /// stays, and gets connections if no cluster has a ready endpoint. It comes before the terminating Pods of other clusters,
-/// which may be about to exit.
+/// which may be about to exit. If the new one goes too before its time, it takes that place at its time. So an export is
+/// never empty for the wait, and no endpoint stays for longer than one wait.
 struct HeldImport: Sendable {
   private(set) var exports: [ServiceExport]
   /// The time at which clients get each new address.
   private var releases: [IPAddress: Instant] = [:]
   /// The time at which each of them came.
   private var arrivals: [IPAddress: Instant] = [:]
-  /// The time until which the former endpoints of each cluster may stay.
-  private var standInEnds: [String: Instant] = [:]
+  /// The clusters whose former endpoints stay, each with the ready endpoints that have gone and still wait.
+  private var nextStandIns: [String: [ServiceEndpoint]] = [:]
   /// Whether clients have a ready endpoint that does not wait, so that they need no former one.
   private var hasBetter = false
 
@@ -26,18 +27,15 @@ struct HeldImport: Sendable {
   /// The longest wait, since this peer may just not see the leader's writes. Withdrawn endpoints serve only for
   /// `SliceView.withdrawalTime`.
   private var patience: Duration {
-    standInEnds.isEmpty || hasBetter ? .seconds(20) : .milliseconds(4_500)
+    nextStandIns.isEmpty || hasBetter ? .seconds(20) : .milliseconds(4_500)
   }
 
   /// Lets those of the addresses that still wait do so for longer.
   mutating func postpone(_ addresses: Set<IPAddress>, to time: Instant) {
-    var moved: [Instant: Instant] = [:]
     for (address, arrival) in arrivals where addresses.contains(address) {
       guard let old = releases[address] else { continue }
-      let new = max(old, min(time, arrival + patience))
-      (releases[address], moved[old]) = (new, max(new, moved[old] ?? new))
+      releases[address] = max(old, min(time, arrival + patience))
     }
-    standInEnds = standInEnds.mapValues { moved[$0] ?? $0 }
   }
 
   /// - Parameters:
@@ -49,29 +47,38 @@ struct HeldImport: Sendable {
     inherited: Set<IPAddress>, release: Instant, now: Instant
   ) {
     guard now < release || !releases.isEmpty else { return }
-    let known = Set(previous.flatMap(\.endpoints).map(\.address))
-    let (earlier, ends) = (exchange(&releases, with: [:]), exchange(&standInEnds, with: [:]))
+    let known = Set((previous + exports).flatMap(\.endpoints).map(\.address))
+    let (earlier, queued) = (exchange(&releases, with: [:]), exchange(&nextStandIns, with: [:]))
     for address in current.flatMap(\.endpoints).map(\.address) {
-      let time = known.contains(address) ? earlier[address] ?? now : release
+      let time = earlier[address] ?? (known.contains(address) ? now : release)
       if now < time, !inherited.contains(address) { releases[address] = time }
     }
-    arrivals = releases.keys.reduce(into: [:]) { [arrivals] in $0[$1] = arrivals[$1] ?? now }
     let given = exchange(&exports, with: [])
     hasBetter = (current.flatMap(\.endpoints) + (own?.endpoints ?? [])).contains {
       $0.ready && !$0.isTerminating && $0.health != .failing && releases[$0.address] == nil
     }
     for var export in current {
-      let first = export.endpoints.filter(\.ready).compactMap { releases[$0.address] }.min()
+      let ready = Set(export.endpoints.filter(\.ready).map(\.address))
       export.endpoints.removeAll { releases[$0.address] != nil }
-      if let end = first.map({ ends[export.cluster] ?? $0 }), now < end,
-        !export.endpoints.contains(where: \.ready)
-      {
-        standInEnds[export.cluster] = end
+      if !ready.isEmpty, !export.endpoints.contains(where: \.ready) {
+        let gone = (queued[export.cluster, default: []] + previous.endpoints(of: export.cluster))
+          .filter { $0.ready && earlier[$0.address] != nil && !ready.contains($0.address) }
+        let due = gone.filter { earlier[$0.address, default: now] <= now }
+        let waiting = gone.filter { earlier[$0.address, default: now] > now }
+        for endpoint in waiting { releases[endpoint.address] = earlier[endpoint.address] }
+        nextStandIns[export.cluster] = waiting
         export.keep(
-          given.first { $0.cluster == export.cluster }?.endpoints ?? [], asTerminating: hasBetter)
+          due.isEmpty ? given.endpoints(of: export.cluster) : due, asTerminating: hasBetter)
       }
       exports.append(export)
     }
+    arrivals = releases.keys.reduce(into: [:]) { [arrivals] in $0[$1] = arrivals[$1] ?? now }
+  }
+}
+
+extension [ServiceExport] {
+  fileprivate func endpoints(of cluster: String) -> [ServiceEndpoint] {
+    first { $0.cluster == cluster }?.endpoints ?? []
   }
 }
 
