@@ -172,6 +172,44 @@ import Testing
     #expect(Set(driver.sent.map(\.id)).count == 50)
   }
 
+  @Test(arguments: [nil, 429, 503], [1, 3, 5])
+  func writesResumeSoonAfterAShortOutage(status: Int?, seconds: Int) {
+    var driver = Driver()
+    let plan = (0..<8).map { action("s\($0)") }
+    driver.answer = { _ in status.map { CollectionServer.failure($0, "Busy") } }
+    driver.run(.seconds(seconds), plan)
+    (driver.answer, driver.sent) = ({ _ in APIResponse(status: 200) }, [])
+    driver.run(.seconds(2 * seconds), plan)
+    #expect(Set(driver.sent.map(\.id)).count == plan.count)
+  }
+
+  @Test(arguments: [
+    ("Internal error occurred: failed calling webhook \"policy.example\": refused", true),
+    ("etcdserver: request timed out", false),
+  ])
+  func aWebhookThatIsDownHoldsOnlyItsObjects(message: String, sendsOthers: Bool) {
+    var driver = Driver()
+    let body: JSON = ["kind": "Status", "code": 500, "message": .string(message)]
+    driver.answer = { _ in APIResponse(status: 500, body: body.bytes) }
+    driver.run(.seconds(60), [action("checked")])
+    driver.replace([action("checked"), action("web")])
+    #expect(driver.sent.contains { $0.id.key.name == "web" } == sendsOthers)
+    #expect(driver.sent.count < 15)
+  }
+
+  @Test func aWebhookThatHangsLeavesRoomForOtherObjects() {
+    var driver = Driver()
+    let body: JSON = ["kind": "Status", "code": 500, "message": "failed calling webhook: timeout"]
+    let checked = (0..<20).map { action("s\($0)") }
+    driver.answer = { _ in APIResponse(status: 500, body: body.bytes) }
+    driver.replace(checked)
+    driver.answer = nil
+    driver.run(.seconds(5), checked)
+    #expect(driver.open.count == 1 && driver.queue.nextDeadline == .distantFuture)
+    driver.replace(checked + [action("web")])
+    #expect(driver.sent.last?.id.key.name == "web")
+  }
+
   @Test func aDisputeIsNoHotLoop() {
     var driver = Driver()
     // A client changes it back at once: every comparison finds a newer version that is not ours.

@@ -49,6 +49,8 @@ public struct ActionQueue: Sendable {
     var isFinal = false
     /// The last time that it was answered.
     var hasFailed = false
+    /// A webhook failed then. If it hangs, each request takes its whole timeout, so only one such is under way.
+    var awaitsWebhook = false
     /// How often the very same was sent again, of the very same version.
     var repeats = 0
 
@@ -80,6 +82,8 @@ public struct ActionQueue: Sendable {
   private var notBefore = Instant.zero
   private var nextThrottled = Instant.zero
   private var global = Backoff(first: .milliseconds(500), most: .seconds(30))
+  /// The last call that was under way when `global` last grew.
+  private var lastCounted: Call = 0
   private var call: Call = 0
   private var rng: SeededGenerator
 
@@ -104,7 +108,12 @@ public struct ActionQueue: Sendable {
 
   private func wait(_ action: ObjectDiffer.Action) -> Instant {
     let key = Key(action)
-    let own = max(memories[key]?.wait(action) ?? .zero, action.isThrottled ? nextThrottled : .zero)
+    let memory = memories[key]
+    if memory?.awaitsWebhook == true, busy.contains(where: { memories[$0]?.awaitsWebhook == true })
+    {
+      return .distantFuture
+    }
+    let own = max(memory?.wait(action) ?? .zero, action.isThrottled ? nextThrottled : .zero)
     return action.kind == .revert ? max(own, disputes[key]?.notBefore ?? .zero) : own
   }
 
@@ -195,7 +204,9 @@ public struct ActionQueue: Sendable {
       taken(action, key, now)
       effects.append(.done(action))
     } else {
-      refused(action, key, response.failure, now: now, effects: &effects)
+      let failure = response.failure
+      if failure.concernsAllRequests { pause(after: call, failure.retryAfterSeconds, now: now) }
+      refused(action, key, failure, now: now, effects: &effects)
     }
     pump(now: now, effects: &effects)
   }
@@ -219,13 +230,9 @@ public struct ActionQueue: Sendable {
     _ action: ObjectDiffer.Action, _ key: Key, _ failure: APIFailure, now: Instant,
     effects: inout [Effect]
   ) {
-    if failure.isThrottled || failure.code >= 500 {
-      notBefore =
-        now + global.fail(retryAfterSeconds: failure.retryAfterSeconds, using: &rng)
-    }
     var memory = memories[key] ?? Memory()
     memory.isFinal = failure.isFinal
-    memory.hasFailed = true
+    (memory.hasFailed, memory.awaitsWebhook) = (true, failure.isOfWebhook)
     memory.notBefore =
       now + (failure.isFinal ? Self.refusedPause : memory.backoff.fail(using: &rng))
     memories[key] = memory
@@ -238,9 +245,19 @@ public struct ActionQueue: Sendable {
   ) {
     guard let action = end(call) else { return }
     memories[Key(action)]?.hasFailed = true
-    notBefore = now + global.fail(using: &rng)
+    pause(after: call, nil, now: now)
     effects.append(.failed(action, failure))
     effects.append(.compare)
+  }
+
+  /// Holds all requests. Those that were under way together count as one failure, or the wait would grow sixteenfold
+  /// with each try, and outlast a short outage by far.
+  private mutating func pause(after failed: Call, _ retryAfterSeconds: Int?, now: Instant) {
+    var length = Duration.seconds(retryAfterSeconds ?? 0)
+    if failed > lastCounted {
+      (length, lastCounted) = (global.fail(retryAfterSeconds: retryAfterSeconds, using: &rng), call)
+    }
+    notBefore = max(notBefore, now + length)
   }
 
   private mutating func end(_ call: Call) -> ObjectDiffer.Action? {
@@ -248,4 +265,14 @@ public struct ActionQueue: Sendable {
     busy.remove(Key(action))
     return action
   }
+}
+
+extension APIFailure {
+  /// An admission webhook that is down causes a 500 too, but only for the objects that it matches (`ErrCallingWebhook`
+  /// in k8s.io/apiserver, pkg/util/webhook/error.go).
+  fileprivate var isOfWebhook: Bool {
+    code == 500 && message.firstRange(of: "failed calling webhook") != nil
+  }
+
+  fileprivate var concernsAllRequests: Bool { isThrottled || (code >= 500 && !isOfWebhook) }
 }
