@@ -63,6 +63,22 @@ import Testing
     expectFree(for: NameClaims.pauseMilliseconds)
   }
 
+  @Test(arguments: settings, [false, true])
+  mutating func onlyTheDeletionOfAUsersServiceOutlastsTheImport(setting: String, wasOwn: Bool) {
+    use(setting)
+    if wasOwn { world.service("web", in: "a") }
+    world.remove(.serviceExports, "web", in: "b")
+    world.settle()
+    if wasOwn { world.remove(.services, "web", in: "a") }
+    let end = world.milliseconds + NameClaims.pauseMilliseconds
+    world.wait(10_000)
+    #expect(!world.hasService("web"))
+    world.export("web", in: "b")
+    world.settle()
+    if wasOwn { expectFree(for: end - world.milliseconds) }
+    #expect(world.hasService("web"))
+  }
+
   @Test mutating func aStandInThatAnEarlierReleaseMadeBesideAnExportStays() throws {
     world.put(.serviceExports, "shop", "web", in: "a")
     let later = CivilDate.rfc3339(world.milliseconds + 60_000)

@@ -21,6 +21,8 @@ struct NameClaims: Sendable {
   private struct Memory: Sendable {
     /// True if the name had a Service that this peer was not about to delete.
     var wasHeld: Bool
+    /// True if its last Service was a user's. The import can come between the deletion and the return of that one.
+    var wasOwn = false
     var deletedAt: UInt64?
     var exportedAt: UInt64?
   }
@@ -29,19 +31,26 @@ struct NameClaims: Sendable {
   private var memories: [ServiceName: Memory] = [:]
 
   /// Records the state of a name. Call it for each plan, before `claim`.
-  mutating func record(_ input: OrdinaryNames.Input) {
+  ///
+  /// - Returns: the time of a further plan, which forgets a name that has neither a Service nor an import.
+  mutating func record(_ input: OrdinaryNames.Input) -> UInt64? {
     let (name, now) = (input.name, input.now)
-    guard input.importObject != nil || input.imported != nil else { return memories[name] = nil }
     // A peer that starts cannot know since when the Service of an import is missing.
     var memory = memories[name] ?? Memory(wasHeld: input.isFirst && input.importObject != nil)
     let isHeld = input.have != nil
     if isHeld || memory.wasHeld { memory.deletedAt = isHeld ? nil : now }
     memory.wasHeld = isHeld
+    if let have = input.have { memory.wasOwn = !have.isPlaceholder }
     // The wall clock may have been set back.
     memory.deletedAt = memory.deletedAt.map { min($0, now) }
     memory.exportedAt =
       input.parts.index.isExported(name) ? min(memory.exportedAt ?? now, now) : nil
     memories[name] = memory
+    guard input.importObject == nil, input.imported == nil else { return nil }
+    let end = memory.deletedAt.map { $0 + Self.pauseMilliseconds }
+    if memory.wasOwn, isHeld || now < end ?? now { return end }
+    memories[name] = nil
+    return nil
   }
 
   /// Records that the peer itself deletes the Service, which is not a sign of an owner.

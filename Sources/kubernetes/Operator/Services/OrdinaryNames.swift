@@ -133,7 +133,7 @@ struct OrdinaryNames: Sendable {
     shadowing.remove(name)
     let imported = obstacle(input) == nil ? input.imported : nil
     remember(have, isImported: imported != nil, input)
-    claims.record(input)
+    deadlines[name] = claims.record(input)
 
     let isFree = have?.isPlaceholder ?? true
     let wantsAlias =

@@ -142,6 +142,7 @@ public struct ServicePlanner: Sendable {
       dirty.formUnion(index.update(ids, in: objects))
       updateFamilies(ids, objects)
     } else {
+      dirty.formUnion(index.services)
       index = ServiceIndex(
         objects, exports: configuration.exports, imports: configuration.imports)
       families = ImportPlanner.families(in: objects)
