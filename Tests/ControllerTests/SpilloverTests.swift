@@ -95,6 +95,28 @@ import Testing
     #expect(try selected() == "abbcc")
   }
 
+  @Test mutating func aRollingUpdateOfTwoPodsStaysLocalAndAFailureDoesNot() throws {
+    try export("a", ready: 2, of: 2)
+    _ = try selected()
+    #expect(try selected(after: 300) == "aa")
+    for (ready, listed) in [(2, 3), (3, 3), (2, 2), (2, 3), (3, 3), (2, 2), (2, 3)] {
+      try export("a", ready: ready, of: listed)
+      #expect(try Set(selected()) == ["a"])
+    }
+    try export("a", ready: 1, of: 3)
+    #expect(try Set(selected()).count == 2)
+  }
+
+  @Test mutating func theSuccessorOfAnEvictedPodIsMissingUntilItIsReady() throws {
+    try export("a", ready: 2, of: 2)
+    _ = try selected()
+    #expect(try selected(after: 300) == "aa")
+    try export("a", ready: 1, of: 1)
+    #expect(try selected() == "a")
+    try export("a", ready: 1, of: 2)
+    #expect(try Set(selected()).count == 2)
+  }
+
   private mutating func followReplicas() throws {
     set("slice/blue/traffic", ["followReplicas": true])
     try export("a", ready: 4, replicas: 4)

@@ -52,6 +52,10 @@ struct CapacityTracker: Sendable {
     private var ready: Int
     private var listed: Int
     private var peak: Int
+    /// A deletion before this time shows that `peak` includes the extra Pod of a rolling update.
+    private var surgeEnd: UInt64 = 0
+    /// The size without that Pod. The next one is not missing while it starts.
+    private var withoutSurge: Int?
     private var forgetAt: UInt64?
     /// The export's count of wanted Pods, if it covers all endpoints of `peak`.
     private var replicas: Int?
@@ -67,7 +71,7 @@ struct CapacityTracker: Sendable {
     }
 
     /// A rolling update adds one endpoint and deletes one, and that is not a loss.
-    private var usual: Int { listed == peak - 1 ? listed : peak }
+    private var usual: Int { listed == peak - 1 ? listed : min(peak, withoutSurge ?? peak) }
 
     var capacity: Capacity? {
       usual == ready && steady == ready ? nil : Capacity(usual: usual, steady: steady)
@@ -76,7 +80,7 @@ struct CapacityTracker: Sendable {
     var deadline: UInt64? { [forgetAt, rise?.at].compactMap { $0 }.min() }
 
     mutating func observe(_ export: ServiceExport, followsReplicas: Bool, now: UInt64) {
-      let wasComplete = steady >= usual
+      let (wasComplete, readyBefore) = (steady >= usual, ready)
       (ready, listed) = Self.count(export)
       // Endpoints beyond the former size count at once, or growth would look like a loss.
       steady += max(0, ready - peak)
@@ -90,6 +94,7 @@ struct CapacityTracker: Sendable {
         if let forgetAt, forgetAt <= now { peak = min(peak, listed) }
         forgetAt = listed < peak ? forgetAt ?? now + CapacityTracker.memory : nil
       }
+      followSurge(in: export, readyBefore: readyBefore, now: now)
 
       if ready < steady, ready < usual { hasFallen = true }
       if ready <= steady || wasComplete || (ready >= usual && calmAt <= now) {
@@ -102,6 +107,17 @@ struct CapacityTracker: Sendable {
       }
       if hasFallen, steady >= usual {
         (hasFallen, calmAt) = (false, now + CapacityTracker.flapWindow)
+      }
+    }
+
+    private mutating func followSurge(in export: ServiceExport, readyBefore: Int, now: UInt64) {
+      if ready == peak, readyBefore == peak - 1 { surgeEnd = now + CapacityTracker.hold }
+      if ready >= peak || listed < peak - 1 || replicas != nil {
+        withoutSurge = nil
+      } else if readyBefore == peak, now < surgeEnd,
+        listed < peak || export.endpoints.contains(where: \.isTerminating)
+      {
+        withoutSurge = peak - 1
       }
     }
 
