@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import json
 import os
 import pathlib
 import random
@@ -144,19 +145,43 @@ class DataDirectory(unittest.TestCase):
         for _ in self.each_damaged_row():
             self.come_back()
 
+    @contextlib.contextmanager
+    def full_disk(self):
+        """Lays a copy of the data directory over it, with no room left."""
+        subprocess.run(
+            ["sh", "-ec", 'mount -t tmpfs -o size=8m,mode=700 tmpfs "$0"; cp -a . "$0"', self.data],
+            cwd=self.data, check=True)
+        try:
+            with self.assertRaisesRegex(OSError, "No space"):
+                (self.data / "ballast").write_bytes(bytes(8 << 20))
+            yield
+        finally:
+            subprocess.run(["umount", "--lazy", self.data], check=True)
+
+    @pytest.mark.slow
+    def test_a_damaged_state_stays_in_doubt_on_a_full_disk(self):
+        needs.mounts()
+        self.check_doubt(self.full_disk)
+
     @pytest.mark.slow
     def test_a_damaged_state_stays_in_doubt_while_the_other_peer_is_away(self):
+        self.check_doubt(contextlib.nullcontext)
+
+    def check_doubt(self, condition):
         """Without the rows that admit b, a could take itself for the only peer."""
         for body in self.each_damaged_row():
             self.b.kill(15)
-            self.a.start()
-            scopes = clusters.eventually(lambda: self.a.api("/v1/status")["scopes"], 20, "a has its state")
-            self.assertNotIn("revoked", str(self.a.api("/v1/status")))
-            self.a.kill(15)
+            with condition():
+                self.a.start()
+                scopes = clusters.eventually(lambda: self.a.api("/v1/status")["scopes"], 20, "a has its state")
+                self.assertNotIn("revoked", str(self.a.api("/v1/status")))
+                self.a.kill(15)
+                identity = json.loads((self.data / "identity.json").read_text())
             self.b.start()
             self.b.wait_joined()
             self.come_back()
             self.assertFalse(any(scope["synced"] for scope in scopes), body)
+            self.assertTrue(identity["hasOthers"], body)
 
     def test_a_store_of_a_later_release_is_refused(self):
         self.a.kill(15)

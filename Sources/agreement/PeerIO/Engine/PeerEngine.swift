@@ -146,6 +146,7 @@ package final class PeerEngine: Sendable {
   package init(
     identity: PeerIdentity, state: ReplicatedState, bootEpoch: UInt64, addresses: [String],
     seeds: [String], limits: PeerLimits, clockTolerance: Duration, isRestored: Bool,
+    missing: MissingState?,
     hasPlatform: Bool, joining: JoinAttempt?, store: ChangesetStore, loop: any EventLoop,
     strangers: StrangerBudget,
     metrics: PeerMetrics,
@@ -165,7 +166,7 @@ package final class PeerEngine: Sendable {
       seal: { ChangesetCodec.seal($0, crypto: .sodium) })
     configuration.membership.seeds = seeds
     configuration.isRestored = isRestored
-    configuration.missing = store.missingState
+    configuration.missing = missing
     configuration.hasPlatform = hasPlatform
     configuration.joining = joining
     configuration.clockTolerance = clockTolerance

@@ -1,6 +1,7 @@
 package import Base
 internal import Dispatch
 internal import Identity
+package import Peer
 package import Replication
 internal import Synchronization
 internal import Wire
@@ -12,6 +13,9 @@ package enum StateLoading {
     package var report: LoadReport
     /// Changesets that the store had and that are damaged; anti-entropy brings them again.
     package var lost = 0
+    /// Whether this start has found damage, or an earlier one that was interrupted.
+    package var isDamaged = false
+    package var missing: MissingState?
   }
 
   package static func load(
@@ -35,14 +39,19 @@ package enum StateLoading {
     var lost = report.unreadable + report.loaded - changesets.count
     var repair = StoreChanges()
     lost += ingest(report.unverified, into: &state, now: now, &repair)
+    let isDamaged = try lost > 0 || store.value(StoreMeta.salvaged) != nil
     // What the state drops at once was not deleted in time. With a part missing it may be wrong about that.
-    if lost == 0, try store.restoredMilliseconds() == nil { repair.delete += changes.toForget }
+    if !isDamaged, try store.restoredMilliseconds() == nil { repair.delete += changes.toForget }
     try store.whereThereIsRoom { () throws(StorageError) in
+      if isDamaged {
+        try store.markDamaged()
+        // This peer may have written lost changes: it learns from others before it writes again.
+        try store.markRestored(wallMilliseconds: now.wallMilliseconds)
+      }
       if !repair.isEmpty { try store.writeNow(repair) }
-      // This peer may have written lost changes: it learns from others before it writes again.
-      if lost > 0 { try store.markRestored(wallMilliseconds: now.wallMilliseconds) }
     }
-    return Loaded(state: state, report: report, lost: lost)
+    return Loaded(
+      state: state, report: report, lost: lost, isDamaged: isDamaged, missing: store.missingState)
   }
 
   /// Rows without a true mark (another directory's backup, an edited row) are verified like news. Those that

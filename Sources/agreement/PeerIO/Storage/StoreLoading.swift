@@ -42,10 +42,13 @@ extension ChangesetStore {
     }
     found.unreadable = unreadable.count
     guard !unreadable.isEmpty else { return found }
-    try read { database in
-      for position in unreadable {
-        try database.execute(
-          sql: "DELETE FROM changeset WHERE position = ?", arguments: [position])
+    try whereThereIsRoom { () throws(StorageError) in
+      try markDamaged()
+      try read { database in
+        for position in unreadable {
+          try database.execute(
+            sql: "DELETE FROM changeset WHERE position = ?", arguments: [position])
+        }
       }
     }
     return found

@@ -34,7 +34,7 @@ extension ChangesetStore {
   }
 
   /// Writes what the peer can do without: on a full disk it goes on.
-  func whereThereIsRoom(_ write: () throws(StorageError) -> Void) throws(StorageError) {
+  package func whereThereIsRoom(_ write: () throws(StorageError) -> Void) throws(StorageError) {
     do { try write() } catch {
       guard error == .diskFull else { throw error }
     }
@@ -63,6 +63,9 @@ extension ChangesetStore {
     try read { try StoreMeta.set(StoreMeta.restored, integer: max(wallMilliseconds, 1), $0) }
   }
 
+  /// Call it before damaged rows go, so that a start that is interrupted does not forget them.
+  package func markDamaged() throws(StorageError) { try setValue([1], for: StoreMeta.salvaged) }
+
   public func clearRestored() throws(StorageError) {
     try setValue(nil, for: StoreMeta.restored)
     try setValue(nil, for: StoreMeta.missing)
@@ -84,7 +87,7 @@ package enum StoreMeta {
   package static let spareTokens = "spare-tokens"
   /// A `MissingState`.
   package static let missing = "missing-state"
-  /// Set when a store is salvaged, until the peer has judged what is left.
+  /// Set when a store loses damaged rows, until the peer has judged what is left.
   package static let salvaged = "salvaged"
   /// The static X25519 keys of the cluster's gateways; a missing one is made.
   package static func gatewayKey(_ index: Int) -> String {

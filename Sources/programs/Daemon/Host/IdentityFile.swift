@@ -102,14 +102,32 @@ enum IdentityFile {
     let (identity, store) = (engine.identity, engine.store)
     do {
       let secrets = try IdentityBundle.Secrets(store)
-      let json = try await engine.read { IdentityBundle(identity, $0, secrets, seeds: seeds).json }
       let known = try? Files.read(path(store.directory), limit: IdentityBundle.limit).bytes
+      let json = try await engine.read { peer -> [UInt8] in
+        let bundle = IdentityBundle(identity, peer, secrets, seeds: seeds)
+        guard !peer.isJoining, let known else { return bundle.json }
+        // A damaged store may have lost the grant.
+        guard !peer.state.grants(of: identity.key.publicKey).isEmpty else { return known }
+        return peer.isBare ? bundle.keepingOthers(of: known).json : bundle.json
+      }
       guard json != known else { return }
       try Files.replace(path(store.directory), with: json)
       store.handOverFiles()
     } catch {
       logger.warning("identity file not written", metadata: ["error": "\(error)"])
     }
+  }
+}
+
+extension IdentityBundle {
+  /// A peer that has lost its state knows less of the others than its file does.
+  fileprivate func keepingOthers(of json: [UInt8]) -> IdentityBundle {
+    guard !hasOthers, let old = try? IdentityBundle(json: json), old.genesis == genesis
+    else { return self }
+    var out = self
+    out.hasOthers = old.hasOthers
+    out.seeds = Array(Set(seeds + old.seeds).sorted().prefix(Self.seedLimit))
+    return out
   }
 }
 
@@ -124,7 +142,7 @@ enum PeerStore {
     defer { store.handOverFiles() }
     for finding in store.findings { logger.warning("\(finding)") }
     // On Kubernetes the store is opened again before the state is loaded.
-    if store.wasSalvaged { try store.setValue([1], for: StoreMeta.salvaged) }
+    if store.wasSalvaged { try store.markDamaged() }
     try IdentityFile.restore(to: store, logger: logger)
     return store
   }
@@ -138,29 +156,28 @@ extension PeerHost {
         from: store, genesis: identity.genesis, cluster: identity.cluster, now: now)
     }
     var loaded = try load()
-    let isDamaged = try loaded.lost > 0 || store.value(StoreMeta.salvaged) != nil
+    guard loaded.isDamaged || !loaded.report.unverified.isEmpty else { return loaded }
+    let isDamaged = loaded.isDamaged
     do {
-      if loaded.lost > 0 || !loaded.report.unverified.isEmpty {
-        try IdentityFile.restore(to: store, hasDamagedRows: true, logger: logger)
-        loaded = try load()
-      }
-      if isDamaged {
-        try noteLostPeers(of: identity, in: loaded)
-        try store.setValue(nil, for: StoreMeta.salvaged)
-      }
+      try IdentityFile.restore(to: store, hasDamagedRows: true, logger: logger)
+      loaded = try load()
     } catch StorageError.diskFull {
-      return loaded
+      logger.warning("identity not restored from file", metadata: ["error": "the disk is full"])
+    }
+    if isDamaged, hasLostPeers(identity, in: loaded.state) { loaded.missing = .all }
+    try store.whereThereIsRoom { () throws(StorageError) in
+      try store.setValue(loaded.missing.map { Array($0.rawValue.utf8) }, for: StoreMeta.missing)
+      try store.setValue(nil, for: StoreMeta.salvaged)
     }
     return loaded
   }
 
   /// A peer that has lost the admission of all others would confirm its damaged state by itself, and remove their services.
-  private func noteLostPeers(of identity: PeerIdentity, in loaded: StateLoading.Loaded) throws {
-    guard loaded.state.admittedPeers.keys.allSatisfy({ $0 == identity.key.publicKey }),
-      let bundle = try? IdentityFile.read(in: store.directory),
-      bundle.hasOthers, bundle.genesis == identity.genesis.bytes
-    else { return }
-    try store.setValue(Array(MissingState.all.rawValue.utf8), for: StoreMeta.missing)
+  private func hasLostPeers(_ identity: PeerIdentity, in state: ReplicatedState) -> Bool {
+    guard state.admittedPeers.keys.allSatisfy({ $0 == identity.key.publicKey }),
+      let bundle = try? IdentityFile.read(in: store.directory)
+    else { return false }
+    return bundle.hasOthers && bundle.genesis == identity.genesis.bytes
   }
 
   /// Keeps the identity file up to date until the peer leaves. A peer that comes back without its store finds

@@ -145,13 +145,14 @@ public struct IdentityVault: Sendable {
   ) async -> IdentityBundle? {
     let identity = engine.identity
     guard let secrets = try? IdentityBundle.Secrets(store) else { return nil }
-    let lacksAll = store.missingState == .all
-    // A joining peer is kept once it has a grant: without one it could not come back.
+    // Without a grant the peer could not come back. A joining one has none yet, and a damaged store may have lost it.
     return try? await engine.read { peer -> IdentityBundle? in
-      guard !peer.isJoining else { return nil }
+      guard !peer.isJoining, !peer.state.grants(of: identity.key.publicKey).isEmpty else {
+        return nil
+      }
       var bundle = IdentityBundle(identity, peer, secrets, seeds: seeds)
       // A bare peer does not know the others yet.
-      if peer.isBare, lacksAll { bundle.hasOthers = true }
+      if peer.isBare, peer.configuration.missing == .all { bundle.hasOthers = true }
       return bundle
     }
   }

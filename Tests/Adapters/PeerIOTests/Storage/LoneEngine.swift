@@ -41,7 +41,8 @@ struct LoneEngine: Sendable {
     engine = PeerEngine(
       identity: identity, state: ReplicatedState(genesis: genesis, crypto: .sodium), bootEpoch: 1,
       addresses: [], seeds: [], limits: try DaemonConfiguration(ConfigurationLoader()).limits,
-      clockTolerance: .seconds(1), isRestored: false, hasPlatform: false, joining: nil,
+      clockTolerance: .seconds(1), isRestored: false, missing: nil, hasPlatform: false,
+      joining: nil,
       store: store,
       loop: MultiThreadedEventLoopGroup.singleton.next(), strangers: StrangerBudget(),
       metrics: PeerMetrics(MetricsRegistry()),
