@@ -37,7 +37,7 @@ final class SimulatedDeployment {
   private(set) var hasLostRoom = false
   /// True if no peer was up when the present rollout began, or one that it interrupted.
   private(set) var hasBegunUnseen = false
-  /// True if the last ready Pod that ended in this rollout did so for a count lower by one, and its room had gone.
+  /// True if the last ready Pod that ended since the last complete rollout did so for a count lower by one, and its room had gone.
   private(set) var hasFreedLostPlace = false
   /// When an HPA last took the consent away.
   private(set) var ownedAt: Instant?
@@ -95,8 +95,8 @@ final class SimulatedDeployment {
   func roll(to version: Int, flaw: Flaw? = nil) {
     hasBegunUnseen =
       (hasBegunUnseen && !isComplete) || !site.peers.contains { site.simulation.machines[$0].isUp }
+    if isComplete { hasFreedLostPlace = false }
     (rollout.version, flaws[version], isComplete) = (version, flaw, false)
-    hasFreedLostPlace = false
     revision += 1
     server.patch(
       Self.id, ["metadata": ["annotations": .texts([K8s.Deployment.revision: "\(revision)"])]])

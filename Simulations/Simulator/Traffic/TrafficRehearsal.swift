@@ -53,8 +53,8 @@ public final class TrafficRehearsal {
     return TrafficRehearsal(TrafficPlan(seed: seed)).run()
   }
 
-  /// The events of the last 15 s of the run.
-  public var recentEvents: [String] { events(since: simulation.now + .seconds(-15)) }
+  /// The events of the last minute of the run. The cause of a violation can be as old as a fault and its recovery.
+  public var recentEvents: [String] { events(since: simulation.now + .seconds(-60)) }
 
   func events(since start: Instant) -> [String] {
     log.events.filter { $0.at >= start }.map {

@@ -7,6 +7,6 @@ public enum ReportedLoss: String, CaseIterable, Sendable {
   case staleRemoteList = "stale-remote-list"
   /// Clients outside the slice meet borrowed endpoints beside the first ready Pod, while the API server refuses all of Starling.
   case outsiderAtFirstPod = "outsider-at-first-pod"
-  /// With `span=true` and agents that do not find kube-proxy, a node's list of own Pods for outside clients is missing or old.
+  /// With `span=true` and agents that do not find kube-proxy, a node's list of own Pods is missing or old.
   case spanWithoutLabel = "span-without-label"
 }

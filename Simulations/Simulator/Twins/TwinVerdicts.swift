@@ -160,7 +160,10 @@ struct TwinVerdicts {
       first.address = avoided
       return onStaleList(first, of: remote)
     }
-    guard route.isDiverted, route.client != .member else { return .violation }
+    // Without a gateway, the slice's clients get the list too.
+    guard route.isDiverted, route.client != .member || cluster.nodes[route.node].isStranded else {
+      return .violation
+    }
     let isLagging = outage(agent(of: route)) ?? now < served + Self.nodeLag
     return isLagging || isRecent(doctor.withdrawn[route.address]) ? onMixedEndpoints : .violation
   }
