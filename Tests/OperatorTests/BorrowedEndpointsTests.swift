@@ -62,6 +62,19 @@ import Testing
     for action in first { world.carryOut(action, "a") }
   }
 
+  @Test mutating func aLastResortIsNoReserveThatServes() {
+    world.put(.namespaces, "", "shop", in: "a")
+    world.set(.dns, to: ["ordinaryNames": true, "keepLast": true])
+    world.settleAndRestart()
+    #expect(world.borrowedSlices("web").flatMap(\.endpoints).map(\.isServing) == [true, true])
+    world.reachable["a"] = []
+    world.settleAndRestart()
+    #expect(listed == 0)
+    world.endpoints("web", in: "a", [])
+    world.settleAndRestart()
+    #expect(world.borrowed("web") == ["b", "b"])
+  }
+
   @Test mutating func onlyPodsOfTheSliceLeaveATerminatingPod() throws {
     try terminate()
     #expect(world.borrowedSlices("web").flatMap(\.endpoints).map(\.isServing) == [false, false])

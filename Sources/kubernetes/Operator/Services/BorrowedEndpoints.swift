@@ -276,9 +276,12 @@ struct BorrowedEndpoints {
     var replacements: [IPEndpoint] = []
     if !own.isEmpty {
       let next = selection(among: exports, own: [])
-      let takesOver = input.isDeparting && sharesLoad && next.tolerated < .failing && !next.keptLast
+      let isLastResort = next.tolerated == .failing || next.keptLast
+      let takesOver = input.isDeparting && sharesLoad && !isLastResort
+      // A reserve that serves would take connections from the last, terminating Pod, which comes before a last resort.
+      let listing = takesOver ? .ready : isLastResort && spare == .serving ? .withheld : spare
       let successors = targets(of: next, among: exports, port)
-      for target in successors { add(target, index, as: takesOver ? .ready : spare) }
+      for target in successors { add(target, index, as: listing) }
       if !ready.isEmpty, canStandBy(next, for: port) { replacements = successors }
     } else if !selected.isEmpty, !input.awaitsPods, input.own.isReachedFromOutside,
       !sharesLoad || input.own.object.spec["externalTrafficPolicy"] == "Local"
