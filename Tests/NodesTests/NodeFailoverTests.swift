@@ -44,6 +44,24 @@ import Testing
     return try NodeDocument(["role": "node", "underlay": "192.0.2.11", "slices": [part]]).slices[0]
   }
 
+  @Test(arguments: [true, false])
+  func aWithdrawnEndpointStaysRedirectedWhileKubeProxyMayHaveIt(isSilent: Bool) throws {
+    let answering = ["blue": try blocks(isSilent ? [48] : [32, 48])]
+    func plan(_ slice: SlicePart) -> NodeFailover {
+      var slices = [slice]
+      return NodeFailover(&slices, answering: answering, attachments: [])
+    }
+    let old = try slice()
+    var (new, withdrawn) = (old, WithdrawnChoices())
+    let choice = TransportEndpoint(new.fallbacks[0].tiers.removeFirst()[0], .tcp)
+    withdrawn.record(from: [old], to: [new], under: plan(old), now: .zero)
+    let during = plan(withdrawn.added(to: new))
+    #expect(during.targets(for: choice) == (isSilent ? new.fallbacks[0].tiers[0] : nil))
+    withdrawn.record(from: [new], to: [new], under: during, now: .zero + .seconds(2))
+    let ended = [2, 3].map { withdrawn.expire(now: .zero + .seconds($0)) }
+    #expect(ended == [false, isSilent] && withdrawn == WithdrawnChoices())
+  }
+
   private func blocks(_ thirds: [Int]) throws -> AnsweringBlocks {
     AnsweringBlocks(thirds.compactMap { IPPrefix("10.11.\($0).0/20") }, in: try slice())
   }

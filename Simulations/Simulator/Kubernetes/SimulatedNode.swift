@@ -33,11 +33,14 @@ final class SimulatedNode {
   private var calls = SimulatedCallWatch()
   /// The slice in the document in force.
   private var part: SlicePart?
+  private var withdrawn = WithdrawnChoices()
   /// The agent's answer to the tunnels, and what it follows from.
   private var failover:
     (
       answering: AnsweringBlocks?, failing: Set<IPEndpoint>, plan: NodeFailover, rules: LoadedRules?
     )?
+  /// Its plan, which outlasts a new document.
+  private var lastFailover = NodeFailover()
   /// The feed's last document, and the one in force.
   private var written: NodeComposer.Composition?
   private var applied: NodeComposer.Composition?
@@ -77,15 +80,20 @@ final class SimulatedNode {
   /// Lets the agent hear from the gateways which clusters answer.
   func hearGateways() {
     guard let part, !stall.contains(site.now) else { return }
+    if withdrawn.expire(now: site.now) {
+      calls.suspects.expect([withdrawn.added(to: part)])
+      failover = nil
+    }
     let ranges = site.tunnels.answering(from: site.name).flatMap(\.remoteBlocks)
     let answering = gatewayLoss == nil || isStranded ? AnsweringBlocks(ranges, in: part) : nil
     guard failover == nil || failover?.answering != answering || failover?.failing != calls.failing
     else { return }
-    var slices = [part]
+    var slices = [withdrawn.added(to: part)]
     let plan = NodeFailover(
       &slices, answering: answering.map { [part.name: $0] } ?? [:], failing: calls.failing,
       attachments: [])
     failover = (answering, calls.failing, plan, LoadedRules(slices[0]))
+    lastFailover = plan
   }
 
   /// Lets the agent see the TCP calls that have left the node, and probe.
@@ -144,13 +152,17 @@ final class SimulatedNode {
     guard let document = written, !isCurrent else { return done() }
     site.after(max(.zero, stall.upperBound - site.now) + site.delay(upTo: agentDelay)) { [self] in
       do {
-        part = try reader.read(document.bytes).slices.first
+        let slices = try reader.read(document.bytes).slices
+        if let part {
+          withdrawn.record(from: [part], to: slices, under: lastFailover, now: site.now)
+        }
+        part = slices.first
       } catch {
         preconditionFailure("the agent of \(network.key) refuses its document: \(error)")
       }
       (applied, rules, failover) = (document, part.map(LoadedRules.init), nil)
       prober.follow(rules)
-      calls.suspects.expect(part.map { [$0] } ?? [])
+      calls.suspects.expect(part.map { [withdrawn.added(to: $0)] } ?? [])
       site.log(
         "\(network.key) applies generation \(document.generation ?? 0): \(rules?.description ?? "no slice")"
       )

@@ -15,6 +15,7 @@ struct NodeAgent: ~Copyable {
   private var plugin: PluginKeeper
   private var document: NodeDocument?
   private var reader = DocumentReader()
+  private var withdrawn = WithdrawnChoices()
   private var documentStamp: FileStamp?
   private var documentDigest = ""
   /// Of the document that is in force.
@@ -45,6 +46,7 @@ struct NodeAgent: ~Copyable {
 
   private struct Inputs: Equatable {
     var digest: String
+    var withdrawn: WithdrawnChoices
     var surroundings: NodeKernel.Surroundings
     var missingIPv6: String?
     var ways: NodeSenses.Ways
@@ -85,6 +87,7 @@ struct NodeAgent: ~Copyable {
           hasKubeProxy = KubeProxy.isInUse ?? hasKubeProxy
         }
       }
+      if withdrawn.expire(now: SystemClock.instant) { isDirty = true }
       if isDirty || isCheck { pass(isCheck: isCheck) }
       report()
     }
@@ -138,6 +141,9 @@ struct NodeAgent: ~Copyable {
     do {
       let bytes = try Files.read(options.document).bytes
       let next = try reader.read(bytes)
+      if let old = document?.slices, let failover = planned?.plan.failover {
+        withdrawn.record(from: old, to: next.slices, under: failover, now: SystemClock.instant)
+      }
       document = next
       documentDigest = NodeStatus.digest(ofDocument: bytes)
       refusal = ""
@@ -244,7 +250,8 @@ struct NodeAgent: ~Copyable {
   // MARK: A pass
 
   private mutating func pass(isCheck: Bool = false) {
-    guard let document, var kernel = kernel.take() else { return }
+    guard var document, var kernel = kernel.take() else { return }
+    document.slices = document.slices.map(withdrawn.added)
     isDirty = false
     do {
       try apply(document, &kernel, isCheck: isCheck)
@@ -268,7 +275,8 @@ struct NodeAgent: ~Copyable {
     let attachments = try records.all()
     let found = try kernel.look()
     let inputs = Inputs(
-      digest: documentDigest, surroundings: found, missingIPv6: kernel.missingIPv6,
+      digest: documentDigest, withdrawn: withdrawn, surroundings: found,
+      missingIPv6: kernel.missingIPv6,
       ways: senses.ways, attachments: attachments)
     func makePlan(_ obstacle: PluginObstacle?) -> NodePlan {
       NodePlan(
