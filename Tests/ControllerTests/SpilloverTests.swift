@@ -111,10 +111,13 @@ import Testing
     try export("a", ready: 2, of: 2)
     _ = try selected()
     #expect(try selected(after: 300) == "aa")
+    #expect(try selected(after: 60) == "aa", "the next recovery counts at once")
     try export("a", ready: 1, of: 1)
     #expect(try selected() == "a")
-    try export("a", ready: 1, of: 2)
-    #expect(try Set(selected()).count == 2)
+    for (ready, listed, clusters) in [(1, 2, 2), (2, 2, 1), (1, 1, 1), (1, 2, 2)] {
+      try export("a", ready: ready, of: listed)
+      #expect(try Set(selected()).count == clusters)
+    }
   }
 
   private mutating func followReplicas() throws {

@@ -84,6 +84,7 @@ struct CapacityTracker: Sendable {
       (ready, listed) = Self.count(export)
       // Endpoints beyond the former size count at once, or growth would look like a loss.
       steady += max(0, ready - peak)
+      if ready == min(peak, withoutSurge ?? peak) + 1 { surgeEnd = now + CapacityTracker.hold }
       peak = max(peak, ready)
       // A count that appears while endpoints are missing may be that of the survivors alone.
       replicas = followsReplicas && (replicas != nil || listed >= peak) ? export.replicas : nil
@@ -111,7 +112,6 @@ struct CapacityTracker: Sendable {
     }
 
     private mutating func followSurge(in export: ServiceExport, readyBefore: Int, now: UInt64) {
-      if ready == peak, readyBefore == peak - 1 { surgeEnd = now + CapacityTracker.hold }
       if ready >= peak || listed < peak - 1 || replicas != nil {
         withoutSurge = nil
       } else if readyBefore == peak, now < surgeEnd,
