@@ -210,6 +210,20 @@ import Testing
     #expect(driver.sent.last?.id.key.name == "web")
   }
 
+  @Test func requestsTakeTurnsAtAWebhookThatIsDown() {
+    var driver = Driver()
+    let body: JSON = ["kind": "Status", "code": 500, "message": "failed calling webhook: refused"]
+    let checked = (0..<20).map { action("s\($0)") }
+    driver.answer = { _ in APIResponse(status: 500, body: body.bytes) }
+    driver.replace(checked)
+    driver.sent = []
+    driver.run(.seconds(7), checked)
+    #expect(Set(driver.sent.map(\.id)).count == 20 && driver.sent.count <= 28)
+    (driver.answer, driver.sent) = ({ _ in APIResponse(status: 200) }, [])
+    driver.run(.seconds(1), checked)
+    #expect(driver.sent.count == 20)
+  }
+
   @Test func aDisputeIsNoHotLoop() {
     var driver = Driver()
     // A client changes it back at once: every comparison finds a newer version that is not ours.

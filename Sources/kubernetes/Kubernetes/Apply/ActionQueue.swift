@@ -28,6 +28,8 @@ public struct ActionQueue: Sendable {
   static let echoDoublings = 6
   /// The least time between two throttled requests: 20 a second, the default of kube-controller-manager.
   static let throttleInterval: Duration = .milliseconds(50)
+  /// The least time from the failure of a webhook to the next request that has met one.
+  static let webhookInterval: Duration = .milliseconds(250)
   static let refusedPause: Duration = .seconds(60)
 
   private struct Key: Hashable {
@@ -49,8 +51,6 @@ public struct ActionQueue: Sendable {
     var isFinal = false
     /// The last time that it was answered.
     var hasFailed = false
-    /// A webhook failed then. If it hangs, each request takes its whole timeout, so only one such is under way.
-    var awaitsWebhook = false
     /// How often the very same was sent again, of the very same version.
     var repeats = 0
 
@@ -81,6 +81,10 @@ public struct ActionQueue: Sendable {
   private var disputes: [Key: Dispute] = [:]
   private var notBefore = Instant.zero
   private var nextThrottled = Instant.zero
+  /// The requests at which a webhook has failed. If it hangs, each takes its whole timeout, so they take turns.
+  private var webhookFailures: [Key: ObjectDiffer.Action.Kind] = [:]
+  private var webhookTurn: Key?
+  private var nextWebhookTry = Instant.zero
   private var global = Backoff(first: .milliseconds(500), most: .seconds(30))
   /// The last call that was under way when `global` last grew.
   private var lastCounted: Call = 0
@@ -108,12 +112,10 @@ public struct ActionQueue: Sendable {
 
   private func wait(_ action: ObjectDiffer.Action) -> Instant {
     let key = Key(action)
-    let memory = memories[key]
-    if memory?.awaitsWebhook == true, busy.contains(where: { memories[$0]?.awaitsWebhook == true })
-    {
-      return .distantFuture
+    var own = max(memories[key]?.wait(action) ?? .zero, action.isThrottled ? nextThrottled : .zero)
+    if webhookFailures[key] == action.kind {
+      own = key == webhookTurn ? max(own, nextWebhookTry) : .distantFuture
     }
-    let own = max(memory?.wait(action) ?? .zero, action.isThrottled ? nextThrottled : .zero)
     return action.kind == .revert ? max(own, disputes[key]?.notBefore ?? .zero) : own
   }
 
@@ -145,6 +147,7 @@ public struct ActionQueue: Sendable {
     let keys = Set(actions.map { Key($0) })
     // An object in the desired state needs no memory.
     memories = memories.filter { keys.contains($0.key) || busy.contains($0.key) }
+    webhookFailures = webhookFailures.filter { [memories] in memories[$0.key] != nil }
     disputes = disputes.filter { now - $0.value.last < Self.disputeMemory }
     for action in actions {
       let key = Key(action)
@@ -166,6 +169,7 @@ public struct ActionQueue: Sendable {
 
   /// Looks at what waits from the front until enough is under way: an answer costs little, however much waits.
   private mutating func pump(now: Instant, effects: inout [Effect]) {
+    passWebhookTurn()
     guard now >= notBefore, running.count < Self.concurrency else { return }
     var sent: [Int] = []
     var written = hasDeletions ? ownersWritten : []
@@ -194,11 +198,19 @@ public struct ActionQueue: Sendable {
     for index in sent.reversed() { waiting.remove(at: index) }
   }
 
+  /// Gives the turn to the request that is due first, unless one is under way.
+  private mutating func passWebhookTurn() {
+    guard !webhookFailures.isEmpty, webhookTurn.map(busy.contains) != true else { return }
+    let keys = waiting.filter { webhookFailures[Key($0)] == $0.kind }.map { Key($0) }
+    webhookTurn = keys.min { memories[$0]?.notBefore ?? .zero < memories[$1]?.notBefore ?? .zero }
+  }
+
   public mutating func answered(
     _ call: Call, _ response: APIResponse, now: Instant, effects: inout [Effect]
   ) {
     guard let action = end(call) else { return }
     let key = Key(action)
+    webhookFailures[key] = nil
     if response.isSuccess || (action.kind == .delete && response.status == 404) {
       global.succeed()
       taken(action, key, now)
@@ -232,7 +244,10 @@ public struct ActionQueue: Sendable {
   ) {
     var memory = memories[key] ?? Memory()
     memory.isFinal = failure.isFinal
-    (memory.hasFailed, memory.awaitsWebhook) = (true, failure.isOfWebhook)
+    memory.hasFailed = true
+    if failure.isOfWebhook {
+      (webhookFailures[key], nextWebhookTry) = (action.kind, now + Self.webhookInterval)
+    }
     memory.notBefore =
       now + (failure.isFinal ? Self.refusedPause : memory.backoff.fail(using: &rng))
     memories[key] = memory
