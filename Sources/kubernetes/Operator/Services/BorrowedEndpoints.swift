@@ -279,7 +279,8 @@ struct BorrowedEndpoints {
       let isLastResort = next.tolerated == .failing || next.keptLast
       let takesOver = input.isDeparting && sharesLoad && !isLastResort
       // A reserve that serves would take connections from the last, terminating Pod, which comes before a last resort.
-      let listing = takesOver ? .ready : isLastResort && spare == .serving ? .withheld : spare
+      var listing = takesOver ? .ready : spare
+      if isLastResort, spare == .serving { listing = isHidden ? .dormant : .withheld }
       let successors = targets(of: next, among: exports, port)
       for target in successors { add(target, index, as: listing) }
       if !ready.isEmpty, canStandBy(next, for: port) { replacements = successors }
