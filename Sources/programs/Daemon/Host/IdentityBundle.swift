@@ -163,3 +163,10 @@ struct IdentityBundle: Hashable, Sendable {
     return changesets
   }
 }
+
+extension PeerIdentity {
+  /// Returns whether a state has a grant that made this key a peer, even a void one. Join tokens that it sponsors are none.
+  func hasGrant(in state: ReplicatedState) -> Bool {
+    state.grants(of: key.publicKey).contains { $0.cluster != nil }
+  }
+}

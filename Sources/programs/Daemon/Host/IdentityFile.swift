@@ -107,7 +107,7 @@ enum IdentityFile {
         let bundle = IdentityBundle(identity, peer, secrets, seeds: seeds)
         guard !peer.isJoining, let known else { return bundle.json }
         // A damaged store may have lost the grant.
-        guard !peer.state.grants(of: identity.key.publicKey).isEmpty else { return known }
+        guard identity.hasGrant(in: peer.state) else { return known }
         return peer.isBare ? bundle.keepingOthers(of: known).json : bundle.json
       }
       guard json != known else { return }

@@ -147,7 +147,7 @@ public struct IdentityVault: Sendable {
     guard let secrets = try? IdentityBundle.Secrets(store) else { return nil }
     // Without a grant the peer could not come back. A joining one has none yet, and a damaged store may have lost it.
     return try? await engine.read { peer -> IdentityBundle? in
-      guard !peer.isJoining, !peer.state.grants(of: identity.key.publicKey).isEmpty else {
+      guard !peer.isJoining, identity.hasGrant(in: peer.state) else {
         return nil
       }
       var bundle = IdentityBundle(identity, peer, secrets, seeds: seeds)
