@@ -210,6 +210,21 @@ import Testing
     #expect(driver.sent.last?.id.key.name == "web")
   }
 
+  @Test(arguments: [2, 5])
+  func eachWebhookHasItsTurnInHalfOfTheRequests(webhooks: Int) {
+    var driver = Driver()
+    let checked = (0..<20).map { action("s\($0)", owner: "w\(max(0, $0 - 20 + webhooks))") }
+    driver.answer = {
+      let message = "failed calling webhook \"\($0.owner)\": timeout for \($0.id.key.name)"
+      let body: JSON = ["kind": "Status", "code": 500, "message": .string(message)]
+      return APIResponse(status: 500, body: body.bytes)
+    }
+    driver.replace(checked)
+    driver.answer = nil
+    driver.run(.seconds(5), checked)
+    #expect(driver.open.count == 2 && Set(driver.open.map(\.1.owner)).count == 2)
+  }
+
   @Test func requestsTakeTurnsAtAWebhookThatIsDown() {
     var driver = Driver()
     let body: JSON = ["kind": "Status", "code": 500, "message": "failed calling webhook: refused"]

@@ -57,7 +57,7 @@ package actor APITransport {
 
   static let connectTimeout: TimeAmount = .seconds(5)
   /// Between two reads of a response that is not a watch's.
-  static let readTimeout: TimeAmount = .seconds(30)
+  static let readTimeout: TimeAmount = TimeAmount(writeTimeout)
   /// Above what a watch's own watchdog allows.
   static let watchReadTimeout: TimeAmount = .seconds(150)
   static let watchConnections = 64
@@ -65,6 +65,9 @@ package actor APITransport {
   static let concurrency = 8
   /// For one request with its whole answer.
   static let requestTimeout: Duration = .seconds(30)
+  /// Outlasts an admission webhook that hangs, which may take 30 s. The server ends a write after 34 s
+  /// (`requestTimeoutUpperBound` in k8s.io/apiserver, pkg/endpoints/handlers/rest.go).
+  static let writeTimeout: Duration = .seconds(35)
   static let answerLimit = JSONLimits.page.bytes
 
   package init(_ access: ClusterAccess) {

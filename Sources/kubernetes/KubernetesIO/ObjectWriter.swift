@@ -63,7 +63,8 @@ package actor ObjectWriter {
       Task {
         do throws(TransportFailure) {
           guard await mayWrite() else { throw .unreachable("the lease has expired") }
-          let response = try await transport.send(action.request)
+          let response = try await transport.send(
+            action.request, timeout: APITransport.writeTimeout)
           self.run { $0.answered(call, response, now: $1, effects: &$2) }
         } catch {
           self.run { $0.failed(call, error, now: $1, effects: &$2) }

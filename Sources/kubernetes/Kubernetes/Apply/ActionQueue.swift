@@ -82,8 +82,9 @@ public struct ActionQueue: Sendable {
   private var notBefore = Instant.zero
   private var nextThrottled = Instant.zero
   /// The requests at which a webhook has failed. If it hangs, each takes its whole timeout, so they take turns.
-  private var webhookFailures: [Key: ObjectDiffer.Action.Kind] = [:]
-  private var webhookTurn: Key?
+  private var webhookFailures: [Key: (kind: ObjectDiffer.Action.Kind, webhook: String)] = [:]
+  /// By the name of the webhook.
+  private var webhookTurns: [String: Key] = [:]
   private var nextWebhookTry = Instant.zero
   private var global = Backoff(first: .milliseconds(500), most: .seconds(30))
   /// The last call that was under way when `global` last grew.
@@ -111,11 +112,18 @@ public struct ActionQueue: Sendable {
   }
 
   private func wait(_ action: ObjectDiffer.Action) -> Instant {
+    guard let webhook = failedWebhook(of: action) else { return ownWait(action) }
+    return webhookTurns[webhook] == Key(action)
+      ? max(ownWait(action), nextWebhookTry) : .distantFuture
+  }
+
+  private func failedWebhook(of action: ObjectDiffer.Action) -> String? {
+    webhookFailures[Key(action)].flatMap { $0.kind == action.kind ? $0.webhook : nil }
+  }
+
+  private func ownWait(_ action: ObjectDiffer.Action) -> Instant {
     let key = Key(action)
-    var own = max(memories[key]?.wait(action) ?? .zero, action.isThrottled ? nextThrottled : .zero)
-    if webhookFailures[key] == action.kind {
-      own = key == webhookTurn ? max(own, nextWebhookTry) : .distantFuture
-    }
+    let own = max(memories[key]?.wait(action) ?? .zero, action.isThrottled ? nextThrottled : .zero)
     return action.kind == .revert ? max(own, disputes[key]?.notBefore ?? .zero) : own
   }
 
@@ -169,7 +177,7 @@ public struct ActionQueue: Sendable {
 
   /// Looks at what waits from the front until enough is under way: an answer costs little, however much waits.
   private mutating func pump(now: Instant, effects: inout [Effect]) {
-    passWebhookTurn()
+    passWebhookTurns()
     guard now >= notBefore, running.count < Self.concurrency else { return }
     var sent: [Int] = []
     var written = hasDeletions ? ownersWritten : []
@@ -198,11 +206,19 @@ public struct ActionQueue: Sendable {
     for index in sent.reversed() { waiting.remove(at: index) }
   }
 
-  /// Gives the turn to the request that is due first, unless one is under way.
-  private mutating func passWebhookTurn() {
-    guard !webhookFailures.isEmpty, webhookTurn.map(busy.contains) != true else { return }
-    let keys = waiting.filter { webhookFailures[Key($0)] == $0.kind }.map { Key($0) }
-    webhookTurn = keys.min { memories[$0]?.notBefore ?? .zero < memories[$1]?.notBefore ?? .zero }
+  /// Gives each webhook's turn to the request that is due first, unless one is under way. Half of `concurrency`
+  /// stays free for other requests.
+  private mutating func passWebhookTurns() {
+    webhookTurns = webhookTurns.filter { [busy] in busy.contains($0.value) }
+    guard !webhookFailures.isEmpty else { return }
+    var candidates = waiting.compactMap { action in
+      failedWebhook(of: action).map { (webhook: $0, key: Key(action), due: ownWait(action)) }
+    }
+    while webhookTurns.count < Self.concurrency / 2 {
+      candidates.removeAll { webhookTurns[$0.webhook] != nil }
+      guard let next = candidates.min(by: { $0.due < $1.due }) else { return }
+      webhookTurns[next.webhook] = next.key
+    }
   }
 
   public mutating func answered(
@@ -245,8 +261,9 @@ public struct ActionQueue: Sendable {
     var memory = memories[key] ?? Memory()
     memory.isFinal = failure.isFinal
     memory.hasFailed = true
-    if failure.isOfWebhook {
-      (webhookFailures[key], nextWebhookTry) = (action.kind, now + Self.webhookInterval)
+    if let webhook = failure.webhook {
+      webhookFailures[key] = (action.kind, webhook)
+      nextWebhookTry = now + Self.webhookInterval
     }
     memory.notBefore =
       now + (failure.isFinal ? Self.refusedPause : memory.backoff.fail(using: &rng))
@@ -283,11 +300,14 @@ public struct ActionQueue: Sendable {
 }
 
 extension APIFailure {
-  /// An admission webhook that is down causes a 500 too, but only for the objects that it matches (`ErrCallingWebhook`
-  /// in k8s.io/apiserver, pkg/util/webhook/error.go).
-  fileprivate var isOfWebhook: Bool {
-    code == 500 && message.firstRange(of: "failed calling webhook") != nil
+  /// The admission webhook that is down. It causes a 500 too, but only for the objects that it matches
+  /// (`ErrCallingWebhook` in k8s.io/apiserver, pkg/util/webhook/error.go).
+  fileprivate var webhook: String? {
+    guard code == 500, let words = message.firstRange(of: "failed calling webhook") else {
+      return nil
+    }
+    return String(message[words.upperBound...].prefix { $0 != ":" })
   }
 
-  fileprivate var concernsAllRequests: Bool { isThrottled || (code >= 500 && !isOfWebhook) }
+  fileprivate var concernsAllRequests: Bool { isThrottled || (code >= 500 && webhook == nil) }
 }
