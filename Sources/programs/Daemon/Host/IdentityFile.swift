@@ -159,8 +159,11 @@ extension PeerHost {
     guard loaded.isDamaged || !loaded.report.unverified.isEmpty else { return loaded }
     let isDamaged = loaded.isDamaged
     do {
-      try IdentityFile.restore(to: store, hasDamagedRows: true, logger: logger)
-      loaded = try load()
+      // `PeerStore.open` has done that for a salvage.
+      if !store.wasSalvaged || loaded.lost > 0 || !loaded.report.unverified.isEmpty {
+        try IdentityFile.restore(to: store, hasDamagedRows: true, logger: logger)
+        loaded = try load()
+      }
     } catch StorageError.diskFull {
       logger.warning("identity not restored from file", metadata: ["error": "the disk is full"])
     }
