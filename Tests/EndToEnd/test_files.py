@@ -126,6 +126,28 @@ class DataDirectory(unittest.TestCase):
         self.assertEqual(self.a.api("/v1/conflicts"), [])
         self.assertEqual(self.b.api("/v1/conflicts"), [])
 
+    @pytest.mark.full
+    def test_doctor_and_status_say_that_a_peer_without_its_store_waits(self):
+        self.a.kill(15)
+        self.b.kill(15)
+        (self.data / "state.db").write_bytes(b"hello")
+        self.a.start()
+        text = f"waits for another peer at {self.b.address}:{self.b.gossip_port}"
+        try:
+            clusters.eventually(lambda: text in str(self.a.api("/v1/status")["warnings"]), 60, "status warns", 0.5)
+            report = " ".join(self.a.cli("doctor", check=False).stdout.split())
+            self.assertIn(text, report)
+            self.assertIn("starling restore FILE", report)
+            self.assertNotIn("is void", report + self.a.api("/v1/status")["detail"])
+            explained = self.a.cli("explain", "web.shop.svc.clusterset.local", check=False).stdout
+            self.assertIn("this peer's state is confirmed", explained)
+            self.assertNotIn("slice join", explained)
+        finally:
+            self.b.start()
+        clusters.eventually(lambda: text not in str(self.a.api("/v1/status")["warnings"]), 30, "the warning ends")
+        self.a.kill(15)
+        self.come_back()
+
     def each_damaged_row(self):
         """Stops a, and alters the next row so that SQLite sees nothing wrong."""
         def query(*statement):

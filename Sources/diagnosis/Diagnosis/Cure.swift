@@ -40,6 +40,9 @@ struct Cure {
     case .duplicateIdentity: "Stop the copy, empty its dataDir, and give it a token of its own."
     case .storageFailing: "Free space on the volume of dataDir. The peer then continues by itself."
     case .storageLow: "Free space on the volume of dataDir."
+    case .stateUnconfirmed where facts.stateFault == .lost:
+      "Let this peer reach another. If all are gone for good, stop it and run `starling restore FILE --data-dir DIR` "
+        + "with its backup. Without one, create a new ClusterSet."
     case .stateUnconfirmed:
       "Let this peer reach these clusters. Remove one that is gone for good, also from its slices: `starling delete cluster NAME --force`."
     case .nameServerSilent: "Allow UDP to \(port)."

@@ -11,6 +11,7 @@ struct Facts: Equatable {
   enum Origin: String { case event }
   enum Firewall: String { case ufw }
   enum ExportFault: String { case networkPolicy, aliasSuffix, aliasTaken }
+  enum StateFault: String { case lost }
 
   var origin: Origin?
   var silence: SilenceCause?
@@ -46,6 +47,7 @@ struct Facts: Equatable {
   /// The program that manages the chain.
   var firewall: Firewall?
   var exportFault: ExportFault?
+  var stateFault: StateFault?
 }
 
 extension Facts {
@@ -99,6 +101,7 @@ extension Facts {
     case .probeFailing, .probeNeverAnswered:
       [.choice(\.exportFault), .value(\.range) { IPPrefix($0) }]
     case .exportConflict: [.choice(\.exportFault), .name(\.slice)]
+    case .stateUnconfirmed: [.choice(\.stateFault)]
     default: []
     }
   }

@@ -24,8 +24,21 @@ public struct PeerDiagnosis: Sendable {
 
   /// Returns the whole report of a peer that is in no ClusterSet.
   public static func notJoined(node: String, cluster: String, reason: String) -> DoctorReport {
-    let finding = Finding(.notJoined, "peer/\(node)", reason)
-    return DoctorReport(peers: 1, answered: 1, findings: [finding.attributed(to: cluster)])
+    report(of: Finding(.notJoined, "peer/\(node)", reason), cluster: cluster)
+  }
+
+  /// Returns the whole report of a peer that cannot ask others.
+  public static func report(of finding: Finding, cluster: String) -> DoctorReport {
+    DoctorReport(peers: 1, answered: 1, findings: [finding.attributed(to: cluster)])
+  }
+
+  /// Returns the finding of a peer that has lost its state, and with it the names of the clusters that it waits for.
+  public static func lostState(seeds: [String]) -> Finding {
+    let place = seeds.isEmpty ? "" : " at " + seeds.prefix(8).joined(separator: ", ")
+    return Finding(
+      .stateUnconfirmed, "scope/clusterset",
+      "it has lost its state, and waits for another peer\(place): until then, members, slices and services are missing",
+      facts: Facts(stateFault: .lost))
   }
 
   /// Returns what waits for the confirmation of the state by clusters that are not heard. The others agree within seconds.

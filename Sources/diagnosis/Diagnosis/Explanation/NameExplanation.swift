@@ -57,10 +57,15 @@ extension Explanation {
     let slices = local.view.slices(of: local.cluster).filter {
       known == nil || $0.name == known?.slice.name
     }
-    check(
-      !slices.isEmpty, "this cluster takes part in a slice",
-      slices.map(\.name).joined(separator: ", "),
-      fix: "starling slice join SLICE \(local.cluster) --namespace NAMESPACE")
+    // An unconfirmed state may lack the slice that the cluster has joined already.
+    if !slices.isEmpty || local.isConfirmed {
+      check(
+        !slices.isEmpty, "this cluster takes part in a slice",
+        slices.map(\.name).joined(separator: ", "),
+        fix: "starling slice join SLICE \(local.cluster) --namespace NAMESPACE")
+    } else {
+      add(.failed, "this cluster takes part in a slice", "in none that this peer knows so far")
+    }
     explainCluster(for: service, local)
     for slice in slices {
       explain(slice: slice.name, local)

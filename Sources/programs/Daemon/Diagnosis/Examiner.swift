@@ -192,11 +192,17 @@ struct Examiner: Sendable {
 
   /// Returns what waits for a confirmation of the state. A peer that has just started has not heard anyone yet.
   func waits() async -> [Finding] {
+    if let lost = await lostState() { return [lost] }
     guard SystemClock.now.wallMilliseconds >= startedAt + Self.startMilliseconds else { return [] }
     let found = try? await engine.read {
       PeerDiagnosis.waits($0.doubt, heard: $0.heardClusters(now: SystemClock.instant))
     }
     return found ?? []
+  }
+
+  func lostState() async -> Finding? {
+    let isLost = try? await engine.read { $0.hasLostState }
+    return isLost == true ? PeerDiagnosis.lostState(seeds: engine.seeds) : nil
   }
 
   /// The addresses at which this host reaches its own name server.

@@ -12,6 +12,9 @@ internal import PeerIO
 extension PeerHost {
   public func diagnose(_ request: APIDiagnosisRequest) async throws -> any Encodable & Sendable {
     if request == .doctor, case let status = try await status(), status.phase != .joined {
+      if status.phase == .removed, let lost = try? await fleet().examiner.lostState() {
+        return PeerDiagnosis.report(of: lost, cluster: status.cluster)
+      }
       return PeerDiagnosis.notJoined(
         node: key.nodeID.short, cluster: status.cluster, reason: status.detail)
     }

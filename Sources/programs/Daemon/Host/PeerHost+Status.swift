@@ -284,9 +284,19 @@ private struct StatusFigures: Sendable {
 }
 
 extension Peer {
+  /// Whether it was a member, knows no other cluster any more, and has seen no end of its grant.
+  var hasLostState: Bool {
+    isBare && !isJoining && configuration.isRestored
+      && admitted.values.allSatisfy { $0.cluster == configuration.cluster }
+      && state.grants(of: configuration.signer.publicKey).contains {
+        $0.cluster != nil && $0.isLive && !$0.isClosed
+      }
+  }
+
   /// Why others do not take this peer for a member any more; `nil`: they do.
   fileprivate var removal: String? {
     guard admitted[id] == nil else { return nil }
+    if hasLostState { return "This peer has lost its state, and with it its cluster's admission" }
     // The tokens that it sponsors name its key too, and are closed after their use.
     let grants = state.grants(of: configuration.signer.publicKey).filter { $0.cluster != nil }
     let why =
