@@ -127,6 +127,8 @@ extension PeerEngine {
   private func failed(_ error: StorageError) {
     guard bound.value.storageProblem == nil else { return }
     bound.value.storageProblem = error
+    // The store closes when the process ends. A write that comes too late is not a fault of the disk.
+    guard error != .closed else { return }
     logger.error("changes are not durable", metadata: ["error": "\(error)"])
     retryStorage()
   }
