@@ -27,9 +27,11 @@ public struct PeerDiagnosis: Sendable {
     report(of: Finding(.notJoined, "peer/\(node)", reason), cluster: cluster)
   }
 
-  /// Returns the whole report of a peer that cannot ask others.
+  /// Returns the whole report of a peer without an admission. That is an error, whatever the cause.
   public static func report(of finding: Finding, cluster: String) -> DoctorReport {
-    DoctorReport(peers: 1, answered: 1, findings: [finding.attributed(to: cluster)])
+    var finding = finding.attributed(to: cluster)
+    finding.severity = .error
+    return DoctorReport(peers: 1, answered: 1, findings: [finding])
   }
 
   /// Returns the finding of a peer that has lost its state, and with it the names of the clusters that it waits for.
