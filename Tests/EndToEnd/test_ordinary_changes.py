@@ -157,23 +157,31 @@ def test_rollouts_under_access_rules(pair, manifest):
 
 
 def test_a_new_endpoint_under_access_rules_while_the_clients_agent_starves(lab, pair, manifest):
-    """kube-proxy has the endpoint before the node's filter does. Calls may wait, and none may fail."""
+    """kube-proxy has the endpoint before the node's filter does. Calls may wait, and none may fail.
+
+    The client on the other node is the control. Its calls reach the new endpoint without a wait."""
     apply_slice(manifest, access={"rules": [ALLOW_CLIENTS | {"to": {"service": f"{NAMESPACE}/starved"}}]})
     here, server = pair[0], Application(pair[1], "starved")
-    name = installed.kubectl(here, "-n", NAMESPACE, "get", "pods", "-lapp=client",
-                             "-ojsonpath={.items[0].spec.nodeName}")
-    node, = (one for one in lab.clusters[here].nodes if one.name == name)
-    stream = server.stream_from(here)
-    with deployed(server), Streams("a starved agent", [stream]) as running:
-        with node.starving("starling-node"):
-            server.replicas = 2
-            server.apply()
-            eventually(lambda: any(one.error or one.repeats > 1 for one in stream.requests), 120,
-                       "a call meets the old filter", 0.1)
-        stream.wait_for_answers("answers of both Pods", lambda latest: len({one.pod for one in latest}) == 2, 40)
+    nodes = lab.clusters[here].nodes[:2]
+    pods = [installed.kubectl(here, "-n", NAMESPACE, "get", "pods", "-lapp=client", "-oname",
+                              f"--field-selector=spec.nodeName={node.name}").strip() for node in nodes]
+    starved, control = (installed.stream(here, server.host, pod=pod) for pod in pods)
+    with deployed(server):
+        for pod in pods:
+            server.wait_until_reachable_from(here, pod)
+        with Streams("a starved agent", [starved, control]) as running:
+            with nodes[0].starving("starling-node"):
+                server.replicas = 2
+                server.apply()
+                eventually(lambda: len({one.pod for one in control.requests if one.pod}) == 2, 120,
+                           "the control reaches the new Pod", 0.1)
+                eventually(lambda: any(one.error or one.repeats > 1 for one in starved.requests), 120,
+                           "a call meets the old filter", 0.1)
+            starved.wait_for_answers("answers of both Pods", lambda latest: len({one.pod for one in latest}) == 2, 40)
         forbidden = f"import socket\nsocket.create_connection((b'{installed.name(1)}', 80), 10)"
-        refused = subprocess.run(installed.client(here, forbidden), input="", capture_output=True, text=True)
-    running.assert_no_loss(lambda _, request: not request.error)
+        refused = subprocess.run(installed.client(here, forbidden, pod=pods[0]), input="", capture_output=True,
+                                 text=True)
+    running.assert_no_loss(lambda stream, request: stream is starved and not request.error)
     assert "ConnectionRefusedError" in refused.stderr
 
 

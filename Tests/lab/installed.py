@@ -102,6 +102,7 @@ def deploy(contexts):
 
 
 def client(context, *program, pod="ds/client"):
+    """Name the Pod if its node matters. kubectl picks one by `ActivePods` (in `attachablePodForObject`), not by name."""
     return ["kubectl", "--context", context, "-n", NAMESPACE, "exec", "-i", pod, "--", "python3", "-c", *program]
 
 

@@ -97,11 +97,11 @@ class Application:
         eventually(lambda: f"{self.namespace}/{self.name}" not in self.kubectl(*services).split(),
                    WAIT_SECONDS, f"no node of {self.context} serves {self.name}", 1)
 
-    def wait_until_reachable_from(self, context: str) -> None:
+    def wait_until_reachable_from(self, context: str, pod: str = "ds/client") -> None:
         """Asks ten times, because each connection takes its own gateway and endpoint."""
         connect = (f"import socket\nfor _ in range(10): "
                    f"socket.create_connection((b'{self.host}', {self.port}), 2).close()")
-        eventually(lambda: not subprocess.run(installed.client(context, connect), input=b"",
+        eventually(lambda: not subprocess.run(installed.client(context, connect, pod=pod), input=b"",
                                               capture_output=True).returncode,
                    WAIT_SECONDS, f"{context} reaches {self.name}", 0.5)
 
