@@ -118,6 +118,15 @@ struct IdentityBundle: Hashable, Sendable {
     return (try? encoder.encode(text)).map { Array($0) } ?? []
   }
 
+  /// Adds what a stored identity knows of the other peers. A peer that has lost its state knows less.
+  func keepingOthers(of json: [UInt8]) -> IdentityBundle {
+    guard let old = try? IdentityBundle(json: json), old.genesis == genesis else { return self }
+    var out = self
+    out.hasOthers = hasOthers || old.hasOthers
+    out.seeds = Array(Set(seeds + old.seeds).sorted().prefix(Self.seedLimit))
+    return out
+  }
+
   /// Makes an empty data directory this peer's. Last of all the store says that it has joined, so that
   /// an interrupted step starts again.
   ///

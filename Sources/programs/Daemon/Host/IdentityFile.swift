@@ -119,18 +119,6 @@ enum IdentityFile {
   }
 }
 
-extension IdentityBundle {
-  /// A peer that has lost its state knows less of the others than its file does.
-  fileprivate func keepingOthers(of json: [UInt8]) -> IdentityBundle {
-    guard !hasOthers, let old = try? IdentityBundle(json: json), old.genesis == genesis
-    else { return self }
-    var out = self
-    out.hasOthers = old.hasOthers
-    out.seeds = Array(Set(seeds + old.seeds).sorted().prefix(Self.seedLimit))
-    return out
-  }
-}
-
 enum PeerStore {
   /// Opens the store of a peer that is about to start, logs what was wrong with it, and restores the peer's
   /// identity where that is lost.

@@ -113,22 +113,28 @@ public struct IdentityVault: Sendable {
 
   // MARK: While the peer runs
 
+  private struct Snapshot: Equatable, Sendable {
+    var bundle: IdentityBundle
+    /// See `Peer.isBare`.
+    var isBare: Bool
+  }
+
   /// Writes who the peer is, at once and when something of it changes, until it is cancelled. Starts the second peer
   /// if this one has a token for it.
   func keep(_ engine: PeerEngine, _ store: ChangesetStore, seeds: [String]) async {
-    var written: IdentityBundle?
+    var written: Snapshot?
     var complaint = ""
     await ClustersetChanges(of: engine).run(rest: Self.rest) {
-      guard let bundle = await current(engine, store, seeds), bundle != written else {
+      guard let snapshot = await current(engine, store, seeds), snapshot != written else {
         return Self.interval
       }
       var warning: Logger.Message =
         "cannot save the peer's identity; if its volume is lost it will need a new token"
       do throws(RequestFailure) {
-        let isScalingDue = try await save(bundle, store)
+        let isScalingDue = try await save(snapshot, store)
         warning = "cannot start the second peer"
         if isScalingDue { try await scaleUp() }
-        (written, complaint) = (bundle, "")
+        (written, complaint) = (snapshot, "")
       } catch {
         if error.isConflict { return .zero }
         if error.description != complaint, !Task.isCancelled {
@@ -142,18 +148,18 @@ public struct IdentityVault: Sendable {
 
   private func current(
     _ engine: PeerEngine, _ store: ChangesetStore, _ seeds: [String]
-  ) async -> IdentityBundle? {
+  ) async -> Snapshot? {
     let identity = engine.identity
     guard let secrets = try? IdentityBundle.Secrets(store) else { return nil }
     // Without a grant the peer could not come back. A joining one has none yet, and a damaged store may have lost it.
-    return try? await engine.read { peer -> IdentityBundle? in
+    return try? await engine.read { peer -> Snapshot? in
       guard !peer.isJoining, identity.hasGrant(in: peer.state) else {
         return nil
       }
       var bundle = IdentityBundle(identity, peer, secrets, seeds: seeds)
       // A bare peer does not know the others yet.
       if peer.isBare, peer.configuration.missing == .all { bundle.hasOthers = true }
-      return bundle
+      return Snapshot(bundle: bundle, isBare: peer.isBare)
     }
   }
 
@@ -161,13 +167,15 @@ public struct IdentityVault: Sendable {
   ///
   /// - Returns: whether the StatefulSet still has to be scaled up.
   private func save(
-    _ bundle: IdentityBundle, _ store: ChangesetStore
+    _ snapshot: Snapshot, _ store: ChangesetStore
   ) async throws(RequestFailure) -> Bool {
+    let content = try await secret.read()
+    var bundle = snapshot.bundle
+    if snapshot.isBare, let stored = content[entry] { bundle = bundle.keepingOthers(of: stored) }
     let json = bundle.json
     guard json.count <= IdentityBundle.limit else {
       throw RequestFailure(description: "the identity is too large")
     }
-    let content = try await secret.read()
     guard content[entry] != nil || content.data.count < Self.entryLimit else {
       throw RequestFailure(
         description:

@@ -213,6 +213,40 @@ import Testing
     return out
   }
 
+  @Test func aPeerWithoutItsStateLeavesTheAddressesOfOthersInTheSecret() async throws {
+    let lab = try await KubernetesLab(2)
+    do {
+      try await leavesAddresses(lab)
+    } catch {
+      await lab.stop()
+      throw error
+    }
+    await lab.stop()
+  }
+
+  private func leavesAddresses(_ lab: KubernetesLab) async throws {
+    let secret = try await lab.makeSecret("starling-identity", in: 0)
+    @Sendable func saved() async throws -> IdentityBundle? {
+      IdentityVault.bundles(in: try await secret.read()).first?.bundle
+    }
+    #expect(try await eventually { try await saved()?.seeds.isEmpty == false })
+    await lab.leave()
+    let before = try #require(try await saved())
+
+    var damaged = before
+    damaged.seeds = []
+    let volume = TemporaryDirectory()
+    let store = try ChangesetStore(directory: volume.path)
+    try damaged.restore(to: store, now: SystemClock.now, missing: .all)
+    // The new key shows when the peer has written its entry.
+    let key = try PeerIdentity.gatewayKey(StoreMeta.gatewayLimit - 1, in: store)
+    store.close()
+    try await lab.pod(in: 0, on: volume) { _ throws in
+      #expect(try await eventually { try await saved()?.gatewayKeys.values.contains(key) == true })
+    }
+    #expect(try await saved()?.seeds == before.seeds)
+  }
+
   @Test func namesOfEntries() {
     #expect(IdentityVault.entry("starling-0.starling.sys.svc") == "starling-0.json")
     #expect(IdentityVault.entry("Host_1/..") == "host1.json")
