@@ -284,9 +284,9 @@ private struct StatusFigures: Sendable {
 }
 
 extension Peer {
-  /// Whether it was a member, knows no other cluster any more, and has seen no end of its grant.
+  /// Whether it was a member, knows neither the slices nor another cluster any more, and has seen no end of its grant.
   var hasLostState: Bool {
-    isBare && !isJoining && configuration.isRestored
+    isBare && !isJoining && !hasDefinitions && configuration.isRestored
       && admitted.values.allSatisfy { $0.cluster == configuration.cluster }
       && state.grants(of: configuration.signer.publicKey).contains {
         $0.cluster != nil && $0.isLive && !$0.isClosed

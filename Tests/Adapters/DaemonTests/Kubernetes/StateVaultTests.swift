@@ -107,6 +107,8 @@ import Testing
         // A StatefulSet starts the second Pod only after the first one is ready.
         #expect(await eventually { await first.readiness().isReady() })
         #expect(try await holds(first) { $0.isBare && $0.state.slices == ["blue"] })
+        let warnings = try await first.status().warnings.map(\.detail)
+        #expect(!warnings.joined().contains("lost its state"))
         try await lab.pod("starling-1", in: 0, flags: flags) { second in
           try await lab.service("web", in: 0)
           try await lab.export("web", in: 0)
