@@ -135,10 +135,14 @@ class DataDirectory(unittest.TestCase):
         text = f"waits for another peer at {self.b.address}:{self.b.gossip_port}"
         try:
             clusters.eventually(lambda: text in str(self.a.api("/v1/status")["warnings"]), 60, "status warns", 0.5)
-            report = " ".join(self.a.cli("doctor", check=False).stdout.split())
+            doctor = self.a.cli("doctor", check=False)
+            self.assertEqual(doctor.returncode, 1, doctor.stdout)
+            report = " ".join(doctor.stdout.split())
             self.assertIn(text, report)
             self.assertIn("starling restore FILE", report)
             self.assertNotIn("is void", report + self.a.api("/v1/status")["detail"])
+            for kind in ("slices", "services"):
+                self.assertIn("may be incomplete", self.a.cli("get", kind, check=False).stderr)
             explained = self.a.cli("explain", "web.shop.svc.clusterset.local", check=False).stdout
             self.assertIn("this peer's state is confirmed", explained)
             self.assertNotIn("slice join", explained)

@@ -53,7 +53,9 @@ public struct Listing: Sendable {
       let members = try filter(all, name, kind) { $0.cluster }
       try show(members, Tables.members(members, now: now)) { "member/\($0.cluster)" }
     case .services:
-      let services = try filter(try await services(), name, kind) { "\($0.namespace)/\($0.name)" }
+      let all = try await services()
+      if all.isEmpty { await noteUnconfirmedState() }
+      let services = try filter(all, name, kind) { "\($0.namespace)/\($0.name)" }
       try show(services, Tables.services(services)) { "service/\($0.namespace)/\($0.name)" }
     case .tunnels:
       let tunnels = try filter(try await tunnels(), name, kind) { "\($0.slice)/\($0.cluster)" }
@@ -83,6 +85,16 @@ public struct Listing: Sendable {
     }
   }
 
+  /// An empty list would look as if all had been deleted.
+  private func noteUnconfirmedState() async {
+    let status = try? await client.get("/v1/status", as: APIStatus.self)
+    guard status?.warnings.contains(where: { $0.title == "StateUnconfirmed" }) == true else {
+      return
+    }
+    session.note(
+      "This peer waits for others, so the list may be incomplete. See `starling status`.")
+  }
+
   private func show<T: Encodable>(
     _ all: [T], _ table: @autoclosure () -> Table, name: (T) -> String
   ) throws {
@@ -105,6 +117,7 @@ public struct Listing: Sendable {
 
   private func slices(_ name: String?) async throws {
     let all = try await client.get("/v1/slices", as: [APISlice].self)
+    if all.isEmpty { await noteUnconfirmedState() }
     guard format == .yaml || (name != nil && format.isStructured) else {
       let slices = try filter(all, name, .slices) { $0.name }
       let names = format == .wide ? try await KeyNames(client) : KeyNames()
