@@ -166,6 +166,7 @@ def test_a_new_endpoint_under_access_rules_while_the_clients_agent_starves(lab, 
     pods = [installed.kubectl(here, "-n", NAMESPACE, "get", "pods", "-lapp=client", "-oname",
                               f"--field-selector=spec.nodeName={node.name}").strip() for node in nodes]
     starved, control = (installed.stream(here, server.host, pod=pod) for pod in pods)
+    control.title += " from the other node"
     with deployed(server):
         for pod in pods:
             server.wait_until_reachable_from(here, pod)

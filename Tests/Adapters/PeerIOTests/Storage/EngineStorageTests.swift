@@ -44,6 +44,17 @@ struct EngineStorageTests {
     #expect(state.register("slice/blue")?.effective.changeset == first.id)
   }
 
+  @Test("each change that comes after the store has closed gets an error")
+  func closedStoreRefuses() async throws {
+    let lone = try await LoneEngine(directory.path)
+    lone.store.close()
+    for name in ["slice/a", "slice/b"] {
+      await #expect(throws: StorageError.closed) {
+        try await lone.submit([try lone.change(name, 1)])
+      }
+    }
+  }
+
   @Test("what a full disk refused is written once there is space, whatever was written meanwhile")
   func refusedIsWrittenLater() async throws {
     let lone = try await LoneEngine(directory.path)
