@@ -124,6 +124,46 @@ def test_a_server_on_loopback_opens_one_port_to_the_slice_and_nothing_to_the_lan
 
 
 @pytest.mark.full
+def test_what_commands_have_set_survives_the_loss_of_either_copy(sites):
+    a, b = sites
+    data, backup = b.directory / "data", b.directory / "backup.db"
+    store, file = data / "state.db", data / "commanded-services.json"
+
+    def after(event):
+        b.kill(signal.SIGTERM)
+        event()
+        b.start()
+        b.wait_joined()
+        return b.cli("get", "host")
+
+    b.cli("export", "shop/former", "--port", "8081")
+    b.cli("backup", backup)
+    earlier = b.cli("get", "host")
+    b.cli("unexport", "shop/former")
+    b.cli("export", "shop/kept", "--port", "8080")
+    current = b.cli("get", "host")
+    # Each loss needs the copy that the start before it has mended.
+    for name, damage in {
+            "no store": store.unlink,
+            "half of the file": lambda: file.write_bytes(file.read_bytes()[:40]),
+            "no database": lambda: store.write_bytes(b"hello"),
+            "no file": file.unlink,
+            "an earlier row": lambda: shutil.copy(backup, store)}.items():
+        assert after(damage) == current, name
+    eventually(lambda: connects(guest(a), address_of(a, "kept"), 8080), 30, "the export works")
+
+    file.unlink()
+    file.mkdir()
+    assert "cannot be saved" in b.cli("unexport", "shop/kept", check=False).stderr
+    assert after(file.rmdir) == current
+
+    assert after(lambda: b.lab.cli("restore", backup, "--data-dir", data)) == earlier
+    assert json.loads((data / f"{file.name}.replaced").read_text()) == yaml.safe_load(current)
+    eventually(lambda: connects(guest(a), address_of(a, "former"), 8081), 30, "the backup's export works")
+    b.cli("unexport", "shop/former")
+
+
+@pytest.mark.full
 def test_a_database_is_followed_by_its_name_and_needs_no_route(sites):
     a, b = sites
     hosts, database = b.lab.directory / "hosts", b.lab.namespace("database")

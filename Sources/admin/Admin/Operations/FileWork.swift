@@ -125,8 +125,12 @@ extension AdminSession {
 
   public func restore(from backup: String, to dataDirectory: String) throws(AdminError) {
     do throws(StorageError) {
-      try ChangesetStore.restore(
+      let kept = try ChangesetStore.restore(
         from: backup, to: dataDirectory, wallMilliseconds: now.milliseconds)
+      if let kept {
+        note(
+          "This host now has the backup's exports and namespace. The former ones are in \(kept).")
+      }
     } catch {
       throw AdminError.from(error)
     }

@@ -6,11 +6,13 @@ internal import POSIX
 package enum DataFiles {
   /// See `IdentityFile`.
   package static let identity = "identity.json"
+  /// See `CommandedServices`.
+  package static let commandedServices = "commanded-services.json"
 
   /// How the names of the daemon's own files begin.
   private static let prefixes = [
     StoreSchema.fileName, "store.key", "peer.key", "ca.pem", identity, "gateway-key",
-    "lock",
+    commandedServices, "lock",
   ]
 
   struct Exposure: Sendable {

@@ -46,9 +46,12 @@ extension ChangesetStore {
 
   /// Puts a backup in the place of a directory's store. No daemon may have the directory open. Rows of
   /// another directory's backup come out of `loadAll` as unverified. The new files belong to the directory's owner.
+  ///
+  /// - Returns: the path of a file with the exports that commands had set until now, if there is one.
+  @discardableResult
   public static func restore(
     from backup: String, to directory: String, wallMilliseconds: UInt64
-  ) throws(StorageError) {
+  ) throws(StorageError) -> String? {
     if mkdir(directory, 0o700) != 0, errno != EEXIST {
       throw .unusable(path: directory, reason: SystemError.last.reason)
     }
@@ -65,12 +68,24 @@ extension ChangesetStore {
       } else {
         try makeStore(beside: path, from: backup, wallMilliseconds: wallMilliseconds)
       }
+      let kept = try setCommandedServicesAside(in: directory)
       try StoreReplacement.replace(path, with: fresh)
       DataFiles.handOver(directory, to: DataFiles.otherUser(of: directory))
+      return kept
     } catch {
       unlink(fresh)
       throw StoreSchema.storageError(error, path: backup)
     }
+  }
+
+  /// The peer would prefer this file to what the backup has.
+  private static func setCommandedServicesAside(in directory: String) throws(SystemError) -> String?
+  {
+    let path = "\(directory)/\(DataFiles.commandedServices)"
+    guard Files.exists(path) else { return nil }
+    let kept = "\(path).replaced"
+    guard rename(path, kept) == 0 else { throw SystemError("cannot rename \(path)") }
+    return kept
   }
 
   /// Makes `PATH.restored`, which is to replace the store at `path`.

@@ -1,5 +1,6 @@
 public import API
 internal import Base
+internal import POSIX
 internal import PeerIO
 internal import Replication
 internal import Slices
@@ -33,7 +34,7 @@ extension PeerHost {
       case .notFound(let name):
         APIProblem.notFound("This host does not export \(name).", fix: "See `starling get host`.")
       }
-    } catch let error as StorageError {
+    } catch let error as SystemError {
       throw APIProblem.unavailable("The change cannot be saved: \(error)")
     }
     return try await host()

@@ -64,7 +64,7 @@ public final class PeerHost: Service, Sendable {
       atPath: configuration.dataDir, withIntermediateDirectories: true,
       attributes: [.posixPermissions: 0o700])
     store = try PeerStore.open(configuration, logger: logger)
-    commanded = try CommandedServices(store: store)
+    commanded = try CommandedServices(store: store, logger: logger)
     key = try PeerIdentity.key(in: configuration.dataDir)
     phase = Mutex((.starting, "The peer is starting."))
   }
