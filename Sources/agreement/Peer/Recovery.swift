@@ -1,4 +1,4 @@
-internal import Base
+public import Base
 internal import Membership
 internal import Replication
 internal import Slices
@@ -51,6 +51,17 @@ extension Peer {
   /// Whether a bare peer has the slices and their members, and lacks only the exports of some.
   public var hasDefinitions: Bool {
     !isJoining && admitted[id] != nil && (recovery?.isFromCopy == true || isKnown(.clusterset))
+  }
+
+  /// Whether a bare peer lacks a scope that only other peers of its own cluster hold, and hears none of them.
+  public func awaitsSibling(now: Instant) -> Bool {
+    isBare && hasDefinitions
+      && held.keys.contains { scope in
+        !isKnown(scope)
+          && holders(of: scope).allSatisfy {
+            admitted[$0]?.cluster == configuration.cluster && !hears($0, now: now)
+          }
+      }
   }
 
   /// Whether others have thrown this peer out, while its cluster takes part with other peers or waits for a new one. It

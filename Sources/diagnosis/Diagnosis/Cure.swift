@@ -43,6 +43,8 @@ struct Cure {
     case .stateUnconfirmed where facts.stateFault == .lost:
       "Let this peer reach another. If all are gone for good, stop it and run `starling restore FILE --data-dir DIR` "
         + "with its backup. Without one, create a new ClusterSet."
+    case .stateUnconfirmed where facts.stateFault == .sibling:
+      "Start the other peer of this cluster. If it is gone for good, revoke its key: `starling revoke`."
     case .stateUnconfirmed:
       "Let this peer reach these clusters. Remove one that is gone for good, also from its slices: `starling delete cluster NAME --force`."
     case .nameServerSilent: "Allow UDP to \(port)."

@@ -11,7 +11,7 @@ struct Facts: Equatable {
   enum Origin: String { case event }
   enum Firewall: String { case ufw }
   enum ExportFault: String { case networkPolicy, aliasSuffix, aliasTaken }
-  enum StateFault: String { case lost }
+  enum StateFault: String { case lost, sibling }
 
   var origin: Origin?
   var silence: SilenceCause?

@@ -43,6 +43,14 @@ public struct PeerDiagnosis: Sendable {
       facts: Facts(stateFault: .lost))
   }
 
+  /// The finding of a peer that lacks exports which only its sibling can have.
+  public static var awaitedSibling: Finding {
+    Finding(
+      .stateUnconfirmed, "scope/clusterset",
+      "it waits for the other peer of this cluster since its start: until then, this cluster's exports are not published",
+      facts: Facts(stateFault: .sibling))
+  }
+
   /// Returns what waits for the confirmation of the state by clusters that are not heard. The others agree within seconds.
   public static func waits(_ doubt: Doubt, heard: Set<String>) -> [Finding] {
     func clusters(_ wait: Doubt.Wait) -> String? {

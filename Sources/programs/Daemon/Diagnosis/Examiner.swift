@@ -194,8 +194,10 @@ struct Examiner: Sendable {
   func waits() async -> [Finding] {
     if let lost = await lostState() { return [lost] }
     guard SystemClock.now.wallMilliseconds >= startedAt + Self.startMilliseconds else { return [] }
-    let found = try? await engine.read {
-      PeerDiagnosis.waits($0.doubt, heard: $0.heardClusters(now: SystemClock.instant))
+    let found = try? await engine.read { peer -> [Finding] in
+      let now = SystemClock.instant
+      return (peer.awaitsSibling(now: now) ? [PeerDiagnosis.awaitedSibling] : [])
+        + PeerDiagnosis.waits(peer.doubt, heard: peer.heardClusters(now: now))
     }
     return found ?? []
   }

@@ -273,17 +273,18 @@ final class KubernetesLab: Sendable {
     if !writes.isEmpty { try await write(writes) }
   }
 
-  /// Ends the grants of a peer.
-  func revoke(_ key: PublicKey) async throws {
-    let grants = try await engine(0).read { $0.state.grants(of: key).map(\.id) }
-    let before = try await snapshot()
+  /// Ends the grants of a peer, through `host` or else the first cluster's peer.
+  func revoke(_ key: PublicKey, at host: PeerHost? = nil) async throws {
+    let host = host ?? clusters[0].host
+    guard let engine = host.engine else { throw CancellationError() }
+    let grants = try await engine.read { $0.state.grants(of: key).map(\.id) }
+    let before = RegisterSnapshot(try await host.registers(scope: nil, prefix: ""))
     var builder = try ChangesetBuilder(
       clusterSet: genesis.id, under: genesis.id, signer: root.signer, snapshot: before,
       nowMilliseconds: Self.now)
-    try await push([
-      try builder.changeset(
-        floors: grants.map { Floor(grant: $0, time: .max, keep: []) }, after: before)
-    ])
+    let change = try builder.changeset(
+      floors: grants.map { Floor(grant: $0, time: .max, keep: []) }, after: before)
+    _ = try await host.push(ChangesetCodec.encodeBatch([change]), from: nil)
   }
 
   private func engine(_ index: Int) throws -> PeerEngine {

@@ -1,6 +1,7 @@
 import Base
 import Foundation
 import Kubernetes
+import Membership
 import Peer
 import Replication
 import Slices
@@ -87,7 +88,8 @@ import Testing
     }
   }
 
-  @Test func bothPeersOfTheOnlyClusterRestartWithoutVolumes() async throws {
+  @Test(arguments: [true, false])
+  func bothPeersOfTheOnlyClusterRestartWithoutVolumes(secondReturns: Bool) async throws {
     try await KubernetesLab.with(.fake, 1) { lab in
       let secret = try await prepare(lab)[0]
       let identities = SecretClient("starling-identity", namespace: lab.namespace, secret.transport)
@@ -107,13 +109,25 @@ import Testing
         // A StatefulSet starts the second Pod only after the first one is ready.
         #expect(await eventually { await first.readiness().isReady() })
         #expect(try await holds(first) { $0.isBare && $0.state.slices == ["blue"] })
-        let warnings = try await first.status().warnings.map(\.detail)
-        #expect(!warnings.joined().contains("lost its state"))
-        try await lab.pod("starling-1", in: 0, flags: flags) { second in
-          try await lab.service("web", in: 0)
-          try await lab.export("web", in: 0)
-          for host in [first, second] { #expect(try await exports("web", lab, at: host)) }
+        try await lab.service("web", in: 0)
+        try await lab.export("web", in: 0)
+        func waits() async throws -> [APIWarning] {
+          try await first.status().warnings.filter { $0.title == "StateUnconfirmed" }
         }
+        #expect(try await eventually { try await !waits().isEmpty })
+        #expect(try await waits().map { $0.detail.contains("waits for the other peer") } == [true])
+        if secondReturns {
+          try await lab.pod("starling-1", in: 0, flags: flags) { second throws in
+            for host in [first, second] { #expect(try await exports("web", lab, at: host)) }
+          }
+        } else {
+          let sibling = try await first.engine?.read { peer in
+            peer.admitted.values.first { $0.id != peer.id }?.key
+          }
+          try await lab.revoke(try #require(sibling), at: first)
+          #expect(try await exports("web", lab, at: first))
+        }
+        #expect(try await waits().isEmpty)
       }
     }
   }
