@@ -123,7 +123,8 @@ struct IdentityBundle: Hashable, Sendable {
     guard let old = try? IdentityBundle(json: json), old.genesis == genesis else { return self }
     var out = self
     out.hasOthers = hasOthers || old.hasOthers
-    out.seeds = Array(Set(seeds + old.seeds).sorted().prefix(Self.seedLimit))
+    let former = Set(old.seeds).subtracting(seeds).sorted()
+    out.seeds = (seeds + former).prefix(Self.seedLimit).sorted()
     return out
   }
 

@@ -69,6 +69,15 @@ struct IdentityFileTests {
     return genesis.id
   }
 
+  @Test func formerAddressesPushOutNoCurrentOne() async throws {
+    _ = try await join()
+    var old = try IdentityBundle(json: Files.read(directory.file("identity.json")).bytes)
+    var current = old
+    old.seeds = (0..<IdentityBundle.seedLimit).map { "10.0.0.\($0):7946" }.sorted()
+    current.seeds = ["203.0.113.1:7946"]
+    #expect(current.keepingOthers(of: old.json).seeds == old.seeds.dropLast() + current.seeds)
+  }
+
   @Test("without its store, its key or its CA a peer comes back as itself")
   func comesBack() async throws {
     let clusterSet = try await join()
