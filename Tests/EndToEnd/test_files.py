@@ -141,7 +141,7 @@ class DataDirectory(unittest.TestCase):
             self.assertIn(text, report)
             self.assertIn("starling restore FILE", report)
             self.assertNotIn("is void", report + self.a.api("/v1/status")["detail"])
-            for kind in ("slices", "services"):
+            for kind in ("slices", "services", "clusters", "members", "tunnels", "spreads"):
                 self.assertIn("may be incomplete", self.a.cli("get", kind, check=False).stderr)
             explained = self.a.cli("explain", "web.shop.svc.clusterset.local", check=False).stdout
             self.assertIn("this peer's state is confirmed", explained)

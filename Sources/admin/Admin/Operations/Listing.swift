@@ -46,10 +46,13 @@ public struct Listing: Sendable {
     switch kind {
     case .slices: try await slices(name)
     case .clusters:
-      let rows = try filter(try await clusters(), name, kind) { $0.name }
+      let all = try await clusters()
+      if all.count <= 1 { await noteUnconfirmedState() }
+      let rows = try filter(all, name, kind) { $0.name }
       try show(rows, ClusterRow.table(rows)) { "cluster/\($0.name)" }
     case .members:
       let all = try await client.get("/v1/members", as: [APIMember].self)
+      if all.count <= 1 { await noteUnconfirmedState() }
       let members = try filter(all, name, kind) { $0.cluster }
       try show(members, Tables.members(members, now: now)) { "member/\($0.cluster)" }
     case .services:
@@ -58,10 +61,14 @@ public struct Listing: Sendable {
       let services = try filter(all, name, kind) { "\($0.namespace)/\($0.name)" }
       try show(services, Tables.services(services)) { "service/\($0.namespace)/\($0.name)" }
     case .tunnels:
-      let tunnels = try filter(try await tunnels(), name, kind) { "\($0.slice)/\($0.cluster)" }
+      let all = try await tunnels()
+      if all.isEmpty { await noteUnconfirmedState() }
+      let tunnels = try filter(all, name, kind) { "\($0.slice)/\($0.cluster)" }
       try show(tunnels, Tables.tunnels(tunnels)) { "tunnel/\($0.slice)/\($0.cluster)" }
     case .spreads:
-      let spreads = try filter(try await spreads(), name, kind, by: \.deployment)
+      let all = try await spreads()
+      if all.isEmpty { await noteUnconfirmedState() }
+      let spreads = try filter(all, name, kind, by: \.deployment)
       try show(spreads, Tables.spreads(spreads)) { "spread/\($0.deployment)" }
     case .grants:
       let answer = try await client.get("/v1/grants", as: APIGrants.self)
@@ -85,7 +92,7 @@ public struct Listing: Sendable {
     }
   }
 
-  /// An empty list would look as if all had been deleted.
+  /// A list with nothing but the peer itself would look as if all had been deleted.
   private func noteUnconfirmedState() async {
     let status = try? await client.get("/v1/status", as: APIStatus.self)
     guard status?.warnings.contains(where: { $0.title == "StateUnconfirmed" }) == true else {
