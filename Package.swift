@@ -520,7 +520,7 @@ let package = Package(
       "PeerIO",
       [
         "Admin", "API", "Base", "Daemon", "Host", "Identity", "Membership", "NodeHost", "Peer",
-        "POSIX", "Replication", "Slices", "Sockets", "TunnelIO", "Wire",
+        "POSIX", "Replication", "Slices", "Sockets", "Standalone", "TunnelIO", "Wire",
         .product(name: "GRDB", package: "GRDB.swift"),
         .product(name: "GRDBSQLite", package: "GRDB.swift"),
         .product(name: "Logging", package: "swift-log"),

@@ -157,10 +157,15 @@ def test_what_commands_have_set_survives_the_loss_of_either_copy(sites):
     assert "cannot be saved" in b.cli("unexport", "shop/kept", check=False).stderr
     assert after(file.rmdir) == current
 
-    assert after(lambda: b.lab.cli("restore", backup, "--data-dir", data)) == earlier
-    assert json.loads((data / f"{file.name}.replaced").read_text()) == yaml.safe_load(current)
+    def restore(kept):
+        done = b.lab.cli("restore", backup, "--data-dir", data, check=False)
+        assert (done.returncode, f"{file}.{kept}." in done.stderr) == (0, True), done.stderr
+
+    for kept in ("replaced", "replaced-2"):
+        assert after(lambda kept=kept: restore(kept)) == earlier
     eventually(lambda: connects(guest(a), address_of(a, "former"), 8081), 30, "the backup's export works")
-    b.cli("unexport", "shop/former")
+    assert after(lambda: (data / f"{file.name}.replaced").rename(file)) == current
+    b.cli("unexport", "shop/kept")
 
 
 @pytest.mark.full

@@ -99,10 +99,19 @@ def test_root_leaves_the_files_to_the_peers_user(site, monkeypatch):
     # Root runs the peer once, and it replaces a damaged store.
     with open(data / "state.db", "r+b") as store:
         store.write(b"not a database")
+    shared = [lab.directory / name for name in ("soft", "hard")]
+    for path in shared:
+        path.touch()
+        path.chmod(0o644)
+    (data / "lock.soft").symlink_to(shared[0])
+    (data / "lock.hard").hardlink_to(shared[1])
     lab.wrapper = []
     site.start()
     clusters.eventually(lambda: site.api("/v1/status")["phase"] != "starting", 30, "the start as root")
     site.kill(signal.SIGTERM)
+    for path in shared:
+        assert (path.stat().st_mode & 0o777, path.stat().st_uid) == (0o644, 0)
+        (data / f"lock.{path.name}").unlink()
     assert (data / "state.db.damaged").exists()
     runs_as_user()
     site.kill(signal.SIGTERM)

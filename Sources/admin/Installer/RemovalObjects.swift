@@ -25,7 +25,8 @@ public enum RemovalObjects {
   public static func volumeCleaner(claim: String, image: String, account: String? = nil)
     -> InstallObject
   {
-    let files = "state.db* store.key peer.key ca.pem identity.json gateway-key* lock api.sock"
+    let files =
+      "state.db* store.key peer.key ca.pem identity.json gateway-key* commanded-services.json* lock api.sock"
     let container: JSON = [
       "name": "remove", "image": .string(image),
       "command": ["sh", "-ec", .string("cd /data; rm -f \(files)")],

@@ -1,5 +1,5 @@
 internal import Foundation
-internal import POSIX
+package import POSIX
 
 /// The files of a peer's data directory. They are for their owner alone, regardless of the mode of the
 /// directory is: systemd makes it readable for all, and a Kubernetes volume writable for its group.
@@ -38,6 +38,7 @@ package enum DataFiles {
   /// daemon left.
   static func protect(_ directory: String) -> Exposure {
     let manager = FileManager.default
+    let owner = DirectoryOwner(directory)
     var exposure = Exposure()
     exposure.isDirectoryOpen = (FileStamp(directory)?.mode ?? 0) & 0o001 != 0
     for name in ((try? manager.contentsOfDirectory(atPath: directory)) ?? []).sorted()
@@ -45,11 +46,27 @@ package enum DataFiles {
       let path = "\(directory)/\(name)"
       if isTemporary(name) {
         try? manager.removeItem(atPath: path)
-      } else if let mode = try? Files.protect(path) {
+      } else if FileStamp(path)?.isRegular == true,
+        let mode = owner.map({ $0.protect(name) }) ?? (try? Files.protect(path))
+      {
         exposure.files.append((name, mode))
       }
     }
     return exposure
+  }
+
+  /// Renames a file to `PATH.REASON`, or to `PATH.REASON-2` and so on, so that no earlier one is lost.
+  ///
+  /// - Returns: the new path; `nil` if the file is missing.
+  package static func setAside(_ path: String, as reason: String) throws(SystemError) -> String? {
+    guard Files.exists(path) else { return nil }
+    var (kept, count): (String, Int) = ("\(path).\(reason)", 1)
+    while Files.exists(kept) {
+      count += 1
+      kept = "\(path).\(reason)-\(count)"
+    }
+    guard rename(path, kept) == 0 else { throw SystemError("cannot rename \(path)") }
+    return kept
   }
 
   /// Returns the user whose peer lives in a directory, if this process is root and that user is not. A peer whose key

@@ -40,6 +40,17 @@ struct DirectoryOwner {
     _ = fchownat(file, "", user, group, Self.emptyPath)
   }
 
+  /// As `Files.protect`, for a regular file that has no other name.
+  func protect(_ name: String) -> UInt32? {
+    let file = open("\(directory)/\(name)", O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
+    guard file >= 0 else { return nil }
+    defer { close(file) }
+    guard Self.plainFile(file) != nil, let stamp = FileStamp(open: file), stamp.isExposed,
+      fchmod(file, 0o600) == 0
+    else { return nil }
+    return stamp.mode
+  }
+
   /// Copies a regular file of the directory to a new path, if there is one.
   func copy(_ name: String, to target: String) throws(SystemError) {
     let source = open("\(directory)/\(name)", O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)

@@ -9,10 +9,12 @@ internal import POSIX
 extension ChangesetStore {
   /// A consistent copy of the store in one file of mode 0600, made while the daemon runs. It holds no
   /// private key.
-  public func backup(to target: String) throws(StorageError) {
+  ///
+  /// - Parameter values: set in the copy alone, because a full store may have refused them.
+  public func backup(to target: String, values: [String: [UInt8]] = [:]) throws(StorageError) {
     let temporary = "\(target).\(Sodium.randomBytes(6).hex).new"
     do {
-      try makeCopy(at: temporary)
+      try makeCopy(at: temporary, values: values)
       guard rename(temporary, target) == 0 else {
         throw StorageError.unusable(path: target, reason: SystemError.last.reason)
       }
@@ -22,7 +24,7 @@ extension ChangesetStore {
     }
   }
 
-  private func makeCopy(at path: String) throws {
+  private func makeCopy(at path: String, values: [String: [UInt8]]) throws {
     // SQLite would make it with the umask's mode.
     let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
     guard file >= 0 else {
@@ -36,6 +38,7 @@ extension ChangesetStore {
       for key in StoreMeta.secrets + [StoreMeta.joinToken, StoreMeta.spareTokens] {
         try StoreMeta.set(key, nil, database)
       }
+      for (key, value) in values { try StoreMeta.set(key, value, database) }
     }
     try Self.checkIntegrity(copy, path: path)
     try copy.close()
@@ -68,24 +71,22 @@ extension ChangesetStore {
       } else {
         try makeStore(beside: path, from: backup, wallMilliseconds: wallMilliseconds)
       }
-      let kept = try setCommandedServicesAside(in: directory)
-      try StoreReplacement.replace(path, with: fresh)
+      // The peer would prefer this file to what the backup has.
+      let exports = "\(directory)/\(DataFiles.commandedServices)"
+      let kept = try DataFiles.setAside(exports, as: "replaced")
+      do {
+        try StoreReplacement.replace(path, with: fresh)
+      } catch {
+        // Once the new store has lost this name, the next start finishes the replacement.
+        if let kept, Files.exists(fresh) { rename(kept, exports) }
+        throw error
+      }
       DataFiles.handOver(directory, to: DataFiles.otherUser(of: directory))
       return kept
     } catch {
       unlink(fresh)
       throw StoreSchema.storageError(error, path: backup)
     }
-  }
-
-  /// The peer would prefer this file to what the backup has.
-  private static func setCommandedServicesAside(in directory: String) throws(SystemError) -> String?
-  {
-    let path = "\(directory)/\(DataFiles.commandedServices)"
-    guard Files.exists(path) else { return nil }
-    let kept = "\(path).replaced"
-    guard rename(path, kept) == 0 else { throw SystemError("cannot rename \(path)") }
-    return kept
   }
 
   /// Makes `PATH.restored`, which is to replace the store at `path`.

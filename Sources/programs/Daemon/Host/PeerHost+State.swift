@@ -221,8 +221,7 @@ extension PeerHost {
     // A daemon that is killed meanwhile leaves the file: `DataFiles` removes it at the next start.
     let path = "\(configuration.dataDir)/state.db.\(Sodium.randomBytes(6).hex).new"
     do {
-      try commanded.copyToStore()
-      try store.backup(to: path)
+      try store.backup(to: path, values: commanded.uncopiedValues)
       return APIBackup(fileName: name, chunks: try BackupReader.chunks(of: path))
     } catch {
       throw APIProblem.unavailable("The backup failed: \(error).")

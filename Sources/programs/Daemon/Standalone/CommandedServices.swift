@@ -67,8 +67,13 @@ final class CommandedServices: Sendable {
     makeSecondCopy(copyToStore)
   }
 
+  /// What a backup needs, and the store has refused so far.
+  var uncopiedValues: [String: [UInt8]] {
+    state.withLock { $0.uncopied.map { [Self.storeName: $0] } ?? [:] }
+  }
+
   /// Brings the store's copy up to date, if an earlier attempt has not.
-  func copyToStore() throws {
+  private func copyToStore() throws {
     try state.withLock { state in
       guard let text = state.uncopied else { return }
       try store.setValue(text, for: Self.storeName)
@@ -76,7 +81,7 @@ final class CommandedServices: Sendable {
     }
   }
 
-  /// Returns `nil` if the file is missing or damaged.
+  /// Returns `nil` if the file is missing or damaged. A damaged one can be the only copy, so it is set aside.
   private static func read(_ path: String, _ logger: Logger) -> [UInt8]? {
     guard Files.exists(path) else { return nil }
     do {
@@ -84,9 +89,10 @@ final class CommandedServices: Sendable {
       _ = try LocalServices(JSONDecoder().decode(Value.self, from: Data(text)))
       return text
     } catch {
+      let kept = try? DataFiles.setAside(path, as: "damaged")
       logger.warning(
         "file of exports not usable; check those of the store with `starling get host`",
-        metadata: ["path": "\(path)", "error": "\(error)"])
+        metadata: ["path": "\(kept ?? path)", "error": "\(error)"])
       return nil
     }
   }

@@ -296,9 +296,14 @@ final class StandalonePlatform: Platform {
     }
     do {
       try store.setValue(content.text, for: ServicesFile.storeName)
-      try commanded.apply(.yield, file: content.services)
     } catch {
       logger.error("cannot save the services for a restart", metadata: ["error": "\(error)"])
+    }
+    do {
+      try commanded.apply(.yield, file: content.services)
+    } catch {
+      logger.error(
+        "cannot end the exports that the file takes over", metadata: ["error": "\(error)"])
     }
   }
 }
