@@ -47,7 +47,8 @@ public struct PeerDiagnosis: Sendable {
   public static var awaitedSibling: Finding {
     Finding(
       .stateUnconfirmed, "scope/clusterset",
-      "it waits for the other peer of this cluster since its start: until then, this cluster's exports are not published",
+      "it waits for the other peer of this cluster since its start: until then, it publishes no export "
+        + "in a slice without another member",
       facts: Facts(stateFault: .sibling))
   }
 

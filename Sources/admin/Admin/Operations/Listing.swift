@@ -52,7 +52,7 @@ public struct Listing: Sendable {
       try show(rows, ClusterRow.table(rows)) { "cluster/\($0.name)" }
     case .members:
       let all = try await client.get("/v1/members", as: [APIMember].self)
-      if all.count <= 1 { await noteUnconfirmedState() }
+      if Set(all.map(\.cluster)).count <= 1 { await noteUnconfirmedState() }
       let members = try filter(all, name, kind) { $0.cluster }
       try show(members, Tables.members(members, now: now)) { "member/\($0.cluster)" }
     case .services:
@@ -92,7 +92,7 @@ public struct Listing: Sendable {
     }
   }
 
-  /// A list with nothing but the peer itself would look as if all had been deleted.
+  /// A list with nothing but the peer's own cluster would look as if all had been deleted.
   private func noteUnconfirmedState() async {
     let status = try? await client.get("/v1/status", as: APIStatus.self)
     guard status?.warnings.contains(where: { $0.title == "StateUnconfirmed" }) == true else {

@@ -119,6 +119,7 @@ import Testing
         if secondReturns {
           try await lab.pod("starling-1", in: 0, flags: flags) { second throws in
             for host in [first, second] { #expect(try await exports("web", lab, at: host)) }
+            #expect(try await holds(first) { !$0.isBare })
           }
         } else {
           let sibling = try await first.engine?.read { peer in
