@@ -157,9 +157,23 @@ def test_what_commands_have_set_survives_the_loss_of_either_copy(sites):
     assert "cannot be saved" in b.cli("unexport", "shop/kept", check=False).stderr
     assert after(file.rmdir) == current
 
+    def mistakes():
+        foreign = a.directory / "backup.db"
+        a.cli("backup", foreign)
+        for source, target, status, text in (
+                (foreign, data, 1, f"is a backup of a, but {data} belongs to b;"),
+                (f"{backup}.typo", data, 1, "cannot read the backup"),
+                (backup, f"{data}.typo", 0, "has no peer's key")):
+            done = b.lab.cli("restore", source, "--data-dir", target, check=False)
+            assert (done.returncode, text in done.stderr) == (status, True), done.stderr
+
+    assert after(mistakes) == current
+    assert b.api("/v1/status")["cluster"] == "b"
+
     def restore(kept):
         done = b.lab.cli("restore", backup, "--data-dir", data, check=False)
         assert (done.returncode, f"{file}.{kept}." in done.stderr) == (0, True), done.stderr
+        assert "warning" not in done.stderr
 
     for kept in ("replaced", "replaced-2"):
         assert after(lambda kept=kept: restore(kept)) == earlier

@@ -124,15 +124,37 @@ extension AdminSession {
   }
 
   public func restore(from backup: String, to dataDirectory: String) throws(AdminError) {
+    guard access(backup, R_OK) == 0 else {
+      throw AdminError(.failed, "\(backup): cannot read the backup: \(SystemError.last.reason)")
+    }
+    // The peer would take the backup's name, for which its key has no grant.
+    if let own = BackupOwner(directory: dataDirectory), let other = BackupOwner(backup: backup),
+      other != own
+    {
+      let place = other.sharesClusterSet(with: own) ? "" : " of another ClusterSet"
+      throw AdminError(
+        .failed,
+        "\(backup) is a backup of \(other.cluster.printable())\(place), but \(dataDirectory) belongs to "
+          + "\(own.cluster.printable()); nothing was changed",
+        fix: "Restore this peer's own backup.")
+    }
     do throws(StorageError) {
       let kept = try ChangesetStore.restore(
         from: backup, to: dataDirectory, wallMilliseconds: now.milliseconds)
       if let kept {
         note(
-          "This host now has the backup's exports and namespace. The former ones are in \(kept).")
+          "This host now has the backup's exports and namespace. Those until now are in \(kept). "
+            + "To keep them, rename that file to \(DataFiles.commandedServices) before the peer starts."
+        )
       }
     } catch {
       throw AdminError.from(error)
+    }
+    if !["peer.key", DataFiles.identity].contains(where: { Files.exists("\(dataDirectory)/\($0)") })
+    {
+      note(
+        "warning: \(dataDirectory) has no peer's key, and a backup has none either. "
+          + "Check --data-dir, or copy the peer's identity.json there.")
     }
   }
 

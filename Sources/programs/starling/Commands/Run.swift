@@ -31,7 +31,7 @@ struct Restore: ParsableCommand {
     abstract: "Restore a backup. Stop the daemon first.",
     discussion: """
       Before it writes again, the restored peer receives its own changes that are newer than the \
-      backup.
+      backup. A host gets the backup's exports. The backup of another cluster is refused.
 
       Example:
         starling restore eu-1.backup --data-dir /var/lib/starling
