@@ -28,6 +28,7 @@ OLD = [pathlib.Path(folder) for folder in os.environ.get("STARLING_OLD_BIN", "")
 
 pytestmark = [
     pytest.mark.slow,
+    pytest.mark.timeout(1200),
     pytest.mark.skipif(not OLD, reason="STARLING_OLD_BIN is not set: there are no older programs to upgrade")]
 
 
