@@ -19,7 +19,8 @@ OWN_RECORDS = {
     "cluster/{}/info": ("ca", "peers"),
     "slice/blue/gateway/{}": ("block", "endpoints", "key", "names", "streams"),
     "slice/blue/gateway/{}/1": ("block", "endpoints", "key"),
-    "slice/blue/export/{}/shop/web": ("aliases", "created", "ports", "type")}
+    **{f"slice/blue/export/{{}}/shop/{name}": ("aliases", "created", "ports", "type")
+       for name in ("web", "api", "orders", "cache")}}
 
 
 def releases(having="expected.json"):
@@ -68,6 +69,18 @@ def assert_identity(peer, expected):
         peer.name, expected["peers"][peer.name]["key"], expected["clusterSet"])
 
 
+def assert_commanded(peer, expected):
+    """What `export` and `setup` have set. A later release may print more fields."""
+    def has_all(found, recorded):
+        if isinstance(recorded, dict):
+            return all(has_all(found.get(name), value) for name, value in recorded.items())
+        if isinstance(recorded, list):
+            return len(found) == len(recorded) and all(map(has_all, found, recorded))
+        return found == recorded
+    found = json.loads(peer.cli("get", "host", "-o", "json"))
+    assert len(expected["commanded"]["services"]) == 2 and has_all(found, expected["commanded"]), found
+
+
 def assert_whole(peer, expected):
     assert_identity(peer, expected)
     digests, found = stored.digests(peer), stored.registers(peer)
@@ -88,6 +101,8 @@ def assert_whole(peer, expected):
             assert grants.get(name) == grant
         else:  # It has ended, and compaction may drop it.
             assert grants.get(name, grant)["state"] != "valid", name
+    if peer.name == "eu-1" and "commanded" in expected:
+        assert_commanded(peer, expected)
     if found == expected["registers"]:
         assert digests == expected["digests"]
 
@@ -121,11 +136,22 @@ def test_a_data_directory_opens_whole(copy, name):
 def test_a_backup_is_restored_whole(copy):
     peer = copy.peer("eu-1")
     data = peer.directory / "data"
-    for path in data.glob("state.db*"):
+    for path in (*data.glob("state.db*"), *data.glob("commanded-services.json")):
         path.unlink()
     copy.cli(peer, "restore", copy.folder / "eu-1.backup", "--data-dir", data, "--yes")
     start(peer)
     assert_whole(peer, copy.expected)
+
+
+@pytest.mark.parametrize("release", releases("eu-1/commanded-services.json"))
+@pytest.mark.parametrize("lost", ["state.db", "commanded-services.json"])
+def test_exports_made_by_command_open_from_either_copy(copy, lost):
+    peer = copy.peer("eu-1")
+    (peer.directory / "data" / lost).unlink()
+    if lost == "state.db":  # The other peer returns the cluster's admission. It has no copy of the commands.
+        start(copy.peer("us-1"))
+    start(peer)
+    assert_commanded(peer, copy.expected)
 
 
 def test_an_identity_alone_restores_its_peer(copy):

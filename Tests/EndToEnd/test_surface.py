@@ -3,8 +3,18 @@
 import contextlib
 
 import pytest
+import yaml
 
-from lab import clusters, namespaces, stored, surface, surface_fleet, surface_programs, surface_resources
+from lab import (
+    clusters,
+    namespaces,
+    stored,
+    stored_of_hosts,
+    surface,
+    surface_fleet,
+    surface_programs,
+    surface_resources,
+)
 
 RELEASES = stored.releases()
 # The kinds of lines that each source shows.
@@ -29,6 +39,21 @@ def program_lines():
 
 def test_commands_flags_options_and_manifest_fields_stay(program_lines):
     assert_none_gone(promised(OF_PROGRAMS) - program_lines)
+
+
+def test_the_recorder_sets_each_field_of_a_slice(program_lines):
+    def fields(value, path):
+        yield f"manifest {path}"
+        if isinstance(value, dict):
+            for name, inner in value.items():
+                yield from fields(inner, f"{path}.{name}")
+        elif isinstance(value, list):
+            for item in value:
+                yield from fields(item, f"{path}[]")
+    recorded = {line for text in (stored_of_hosts.BLUE, stored_of_hosts.GREEN, stored_of_hosts.RED)
+                for line in fields(yaml.safe_load(text)["spec"], "spec")}
+    known = {line for line in program_lines if line.startswith("manifest ")}
+    assert known and known - recorded == set()
 
 
 def test_resources_and_chart_values_stay():

@@ -5,23 +5,31 @@ import json
 import pathlib
 import shutil
 import signal
+import subprocess
 
 from . import clusters, demo, stored
 
 HEAD = "apiVersion: starling.dev/v1alpha1\nkind: Slice\n"
-# The three slices have all sections between them. The last change of blue sets its TTL, and red is deleted.
+# The three slices have all fields between them. The last change of blue sets its TTL, and red is deleted.
 BLUE = HEAD + """\
 metadata: {name: blue}
 spec:
   cidr: 10.11.0.0/16
+  subnetSize: 20
   members:
-    - {cluster: eu-1, namespaces: [shop]}
+    - {cluster: eu-1, namespaces: [shop], block: 2, furtherBlocks: [5], rank: 7}
     - {cluster: us-1, namespaces: [shop], gateway: {type: LoadBalancer, replicas: 3}, gatewayNodes: {edge: front}}
   access:
+    endConnections: true
     rules:
+      - {name: by-account, from: {cluster: "*", serviceAccount: shop/billing}, to: {service: shop/web}}
       - {name: us-to-web, from: {cluster: us-1, namespace: shop}, to: {service: shop/web, ports: [80]}}
       - {name: web-to-all, from: {cluster: "*", service: shop/web}, to: {service: "shop/*"}}
+      - {name: dns, from: {cluster: eu-1}, to: {service: shop/db, ports: [{port: 53, protocol: UDP}]}}
   traffic:
+    followReplicas: true
+    frontDoor: true
+    skipProbes: [shop/db, "legacy/*"]
     policies:
       - {services: [shop/web], weights: {eu-1: 3, us-1: 1}}
       - {services: ["*"], order: [local, cluster/us-1, rest], minReadyPercent: 50, minReadyEndpoints: 1}
@@ -30,7 +38,7 @@ spec:
     - {deployment: shop/web, replicas: 6, order: [cluster/eu-1, rest], perCluster: {min: 1, max: 5}, whenAlone: hold}
     - {deployment: shop/jobs, replicas: 3, weights: {eu-1: 2}, lostAfter: 2m, pendingAfter: 3m, shrinkAfter: 4m}
   isolation: {enabled: true, allowedNamespaces: [monitoring], ports: [80, {port: 53, protocol: UDP}]}
-  rotation: {interval: 12h, overlap: 5m}
+  rotation: {interval: 12h, overlap: 5m, grace: 72h}
   placement:
     labels: {tier: web}
     quotas: {pods: "50"}
@@ -59,9 +67,12 @@ spec:
   qos: {profile: green}
 """
 QOS = "  qos: {ceilingKbps: 50000}\n"
+# Only the peers of the recording can resolve this name. Later peers have its address from their stores alone.
+NAME, ADDRESS, WITHIN = "orders.stored.example", "192.0.2.77", "192.0.2.64/26"
 # The last records that peers write.
 LAST = (
     "cluster/eu-1/claims", "slice/blue/export/eu-1/shop/web/0", "slice/blue/export/us-1/shop/db/0",
+    "slice/blue/export/eu-1/shop/api/0", "slice/blue/export/eu-1/shop/orders/0", "slice/blue/export/us-1/shop/cache/0",
     "slice/blue/gateway/eu-1", "slice/blue/gateway/us-1", "slice/blue/gateway/us-1/1",
     "slice/blue/replicas/eu-1/shop/web", "slice/blue/replicas/us-1/shop/web")
 
@@ -73,6 +84,9 @@ def new_key(lab: clusters.Lab, path: pathlib.Path) -> str:
 
 def join(lab: clusters.Lab) -> tuple[clusters.Cluster, clusters.Cluster]:
     lab.cli("init", "--name", "stored", "--out", lab.directory / "admin", "--no-passphrase")
+    (lab.directory / "hosts").write_text(f"{ADDRESS} {NAME}\n")
+    # `ip netns exec` gives each peer a mount namespace of its own (ip-netns(8)).
+    lab.wrapper = ["sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(lab.directory / "hosts")]
     first, second = lab.cluster("eu-1"), lab.cluster("us-1")
     first.export("shop", "web", 80, [first.address], "blue")
     first.services["services"][0]["export"]["aliases"] = ["store"]
@@ -84,6 +98,10 @@ def join(lab: clusters.Lab) -> tuple[clusters.Cluster, clusters.Cluster]:
     second.services["services"].append({
         "namespace": "shop", "name": "db", "ports": [{"port": 53, "protocol": "UDP", "appProtocol": "dns"}],
         "endpoints": [{"address": second.address, "hostname": "db-0"}], "export": {"slice": "blue", "headless": True}})
+    second.services["services"].append({
+        "namespace": "shop", "name": "cache", "ports": [{"port": 80, "targetPort": 8080}], "check": {"http": "/ready"},
+        "endpoints": [{"address": "127.0.0.1"}, {"address": NAME, "within": [WITHIN]}], "export": {"slice": "blue"}})
+    second.services |= {"hostNamespace": "shop", "workloads": [{"namespace": "shop", "addresses": ["172.17.0.0/16"]}]}
     second.settings = {"ranges": {"pods": ["10.101.0.0/16"]}}
     lab.gateway_processes[second.name] = 2
     for peer, options in ((first, []), (second, ["--label", "region=us", "--location", "40.7,-74.0"])):
@@ -121,11 +139,23 @@ def apply_slices(peer: clusters.Cluster, target: pathlib.Path) -> None:
         peer.api("/v1/changesets", demo.signed_bytes(late))
 
 
+def export_by_command(peer: clusters.Cluster) -> None:
+    peer.cli("setup", "--namespace", "shop")  # With --peer it changes nothing in /etc.
+    peer.cli("export", "shop/api", "--port", "80:8080", "--port", "53/udp", "--check", "/healthz")
+    # This command resolves the name too.
+    export = ["export", "shop/orders", "--port", "5432", "--address", NAME, "--within", WITHIN]
+    command = [*peer.lab.wrapper, str(clusters.binaries() / "starling"), *export, "--peer", f"unix://{peer.socket}"]
+    subprocess.run(peer.node.command(command), env=peer.lab.environment, stdout=subprocess.DEVNULL, check=True)
+
+
 def record_fleet(lab: clusters.Lab, target: pathlib.Path) -> None:
     first, second = join(lab)
     admin = lab.directory / "admin"
     delegate(first)
+    # Only members that have published their abilities can have further blocks.
+    stored.wait_for(first, "cluster/eu-1/info", "cluster/us-1/info")
     apply_slices(first, target)
+    export_by_command(first)
     first.cli("drain", second.name, "--over", "1m", "--yes")
     # A range of the first cluster, which notes the late claim.
     second.kill(signal.SIGTERM)
@@ -139,7 +169,9 @@ def record_fleet(lab: clusters.Lab, target: pathlib.Path) -> None:
     first.cli("sign", "-f", "-", "--key", admin / "ci.key", "--out", target / "qos.signed.yaml", stdin=BLUE + QOS)
     first.cli("backup", target / "eu-1.backup")
     refusals = clusters.eventually(lambda: stored.refusals(first), stored.DEADLINE, "a refusal", 0.2)
-    stored.write(target / "expected.json", stored.description(first, second) | {"refusals": refusals})
+    commanded = json.loads(first.cli("get", "host", "-o", "json"))
+    stored.write(
+        target / "expected.json", stored.description(first, second) | {"refusals": refusals, "commanded": commanded})
     # As a crash leaves it: a peer that stops turns forwarding off again.
     shutil.copy(first.directory / "data" / "host.json", target / "eu-1.host.json")
     for peer in (first, second):

@@ -12,6 +12,10 @@ from .kube import world
 from .kube.traits import Traits
 from .stored_site import CLUSTER
 
+SETTINGS = ["--service-annotation", "example.org/owner=network", "--gateway-annotation", "example.org/tier=edge",
+            "--allow-annotation", "example.org/injected"]
+EDIT = {"data": {"STARLING_LOG_LEVEL": "notice"}}
+
 
 def command(*words: str) -> list[str]:
     return [str(clusters.binaries() / "starling"), *words, "--context", CLUSTER]
@@ -34,7 +38,10 @@ def record(target: pathlib.Path) -> None:
     target /= "installed"
     with world.started([Traits(CLUSTER, nodes=1)]):
         registry = os.environ["STARLING_TEST_REGISTRY"]
-        subprocess.run(command("install", "--registry", registry, "--no-passphrase"), check=True)
+        subprocess.run(command("install", "--registry", registry, "--no-passphrase", *SETTINGS), check=True)
+        # The next command stores the edit.
+        installed.kubectl(CLUSTER, "-n", installed.HOME, "patch", "configmap/starling-peer", "-p", json.dumps(EDIT))
+        subprocess.run(command("repair"), check=True)
         # A cluster has gateways only if its slice has a second member, which needs no peer for that.
         ask("token", "create", "--cluster", "us", "--no-secret")
         ask("slice", "join", "default", "us", "--yes")

@@ -1,6 +1,5 @@
 import Base
 import Foundation
-import Installer
 import Kubernetes
 import Replication
 import Testing
@@ -10,6 +9,7 @@ import TunnelIO
 @testable import API
 @testable import Admin
 @testable import Fixtures
+@testable import Installer
 @testable import InstallerIO
 
 /// Reads what `install` and `upgrade` of each release left behind: see Tests/Releases/README.md.
@@ -56,6 +56,19 @@ import TunnelIO
       let found: [JSON] = revision.objects.map { $0.object.json }
       #expect(objects.array == found)
       #expect(revision.sharesAddress && !revision.isMixed)
+    }
+  }
+
+  @Test func theSettingsOpenWhole() throws {
+    let files = try recordings().map { "\($0)/binding.json" }.filter(FileManager.default.fileExists)
+    try #require(!files.isEmpty)
+    for file in files {
+      let binding = try #require(KubernetesObject(try read(file)))
+      let settings = try #require(InstallSettings(storedOn: binding))
+      let recorded = try JSON(parsing: binding.annotations[InstallSettings.key] ?? "")
+      let written = try JSON(parsing: settings.stored)
+      #expect(recorded.fields(notIn: written).isEmpty)
+      #expect(settings.cluster == "eu" && settings.edits.count == 1)
     }
   }
 

@@ -1,0 +1,3 @@
+clusterSet: founding
+genesis: genesis
+key: root.key

@@ -1,0 +1,8 @@
+# + slice/blue/qos
+#     + ceilingKbps: 50000
+apiVersion: starling.dev/v1alpha1
+kind: SignedChangeset
+metadata:
+  name: blue-8e008ab5dde9
+spec:
+  changeset: CtYBCAESICqxBCjq/Ya829ZPgVV3pOgU8amZLCfkPKHyBgiN4lyMIiB6ZUTPndpboCSEowz78KHtsrUt27HAfIU7qdyQlpz0JyogUDKa5J4dGnxsHulIPe5ZvuWHCe03TSK0IaTO1kcON+wwgIDkjoWVt9EBOjUKDnNsaWNlL2JsdWUvcW9zEhcyFQoTCgtjZWlsaW5nS2JwcxIEEKCNBhgBMICA5I6FlbfRAVorc2xpY2UgYmx1ZTogMSBjcmVhdGVkLCAwIGNoYW5nZWQsIDAgZGVsZXRlZBJCEkBHq8hPJMk4xm7qtAPuDgAdtFMaNCpfbKHkW7RwFEqCHYXoVBKOBfN4rPuxWNheAOSlGr5o1pPXvI6/PyJ61j8A
