@@ -61,14 +61,16 @@ import Testing
 
   @Test func releasesDifferByOneMinorVersion() {
     #expect(VersionSkew.allows("0.1.0", "0.2.7") && VersionSkew.allows("0.3.0", "0.2.0"))
-    for version in ["0.4.0", "1.2.0", "", "next", "0.-9223372036854775808"] {
+    for version in ["0.5.0", "1.2.0", "", "next", "0.-9223372036854775808"] {
       #expect(!VersionSkew.allows(version, "0.2.0"))
     }
   }
 
-  @Test func theFirstThreeReleasesWorkTogether() {
-    #expect(VersionSkew.allows("0.1.0", "0.3.0") && VersionSkew.allows("0.3.1", "0.1.0"))
-    #expect(VersionSkew.allows("0.4.0", "0.3.0"))
+  @Test func theFirstFourReleasesWorkTogether() {
+    for earlier in ["0.1.0", "0.2.0", "0.3.1"] {
+      #expect(VersionSkew.allows(earlier, "0.4.0") && VersionSkew.allows("0.4.0", earlier))
+    }
+    #expect(VersionSkew.allows("0.1.0", "0.3.0") && VersionSkew.allows("0.5.0", "0.4.0"))
     #expect(!VersionSkew.allows("0.5.0", "0.3.0") && !VersionSkew.allows("1.1.0", "1.3.0"))
   }
 

@@ -6,7 +6,7 @@ import re
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SOURCE = ROOT / "Sources" / "support" / "Host" / "Telemetry" / "StarlingVersion.swift"
 COPIES = {
-    **dict.fromkeys((ROOT / "docs").rglob("*.md"), r"(/(?:starling|starling-node|\$i):|\bstarling_)\d+\.\d+\.\d+"),
+    **dict.fromkeys((ROOT / "docs").rglob("*.md"), r"([/ ](?:starling|starling-node|\$i):|\bstarling_)\d+\.\d+\.\d+"),
     ROOT / "deploy" / "kubernetes" / "kustomization.yaml": r"(newTag: )[^}\s]+",
     ROOT / "deploy" / "chart" / "manifests" / "kustomization.yaml": r"(newTag: )[^}\s]+",
     ROOT / "deploy" / "chart" / "Chart.yaml": r"(?m)(^(?:version|appVersion): )\S+",

@@ -21,8 +21,8 @@ resources:
   - node-agent.yaml
 images:
   # deploy/images makes them. newName is where your nodes find them: registry.example.org/starling
-  - {name: starling, newName: starling, newTag: 0.3.0}
-  - {name: starling-node, newName: starling-node, newTag: 0.3.0}
+  - {name: starling, newName: starling, newTag: 0.4.0}
+  - {name: starling-node, newName: starling-node, newTag: 0.4.0}
 replacements:
   # The gateways that a peer makes run the images of the peer and the agents. An overlay that sets other images repeats this.
   - source:

@@ -14,7 +14,7 @@ extension PeerClient {
       return try await get("/v1/host", as: APIHost.self)
     } catch let error as AdminError where error.message.hasPrefix(APIProblem.notFound("").title) {
       throw AdminError(
-        .failed, "the peer is older than \(StarlingVersion.current), and takes no such command",
+        .failed, "the peer is older than 0.3.0, and takes no such command",
         fix: "Upgrade it, or edit its services file.")
     }
   }

@@ -2,12 +2,12 @@
 public enum VersionSkew {
   /// The rule in words.
   public static let rule =
-    "Releases 0.1 to 0.3 work together; others can differ by one minor version."
+    "Releases 0.1 to 0.4 work together; others can differ by one minor version."
 
   /// Whether peers of both versions, such as `0.1.0` and `0.2.3`, can be in one ClusterSet and open each other's store.
   public static func allows(_ one: String, _ other: String) -> Bool {
     guard let a = numbers(one), let b = numbers(other), a[0] == b[0] else { return false }
-    return abs(a[1] - b[1]) <= 1 || (a[0] == 0 && [a[1], b[1]].allSatisfy { 1...3 ~= $0 })
+    return abs(a[1] - b[1]) <= 1 || (a[0] == 0 && [a[1], b[1]].allSatisfy { 1...4 ~= $0 })
   }
 
   /// Returns why `install` of the release `own` leaves a cluster alone; `nil` if the cluster runs that release.
