@@ -10,9 +10,10 @@ import unittest.mock
 
 import pytest
 
-from lab import clusters, demo
+from lab import clusters, demo, older
 
-OLD = [folder for folder in os.environ.get("STARLING_OLD_BIN", "").split(",") if folder]
+OLD = older.DIRECTORIES
+WITHOUT_ABILITIES = [directory for directory in OLD if older.is_before("0.3.0", directory)]
 DEADLINE = 60
 GUESSED = {
     "0.1.0": set(),
@@ -32,7 +33,7 @@ def programs(folder):
 
 def form(loopback, *names):
     """Starts a peer for each name of a cluster."""
-    loopback.cli("init", "--name", "able", "--out", loopback.directory / "admin")
+    loopback.init("able")
     peers = [loopback.cluster(f"peer-{index}") for index in range(len(names))]
     for peer, name in zip(peers, names, strict=True):
         peer.name = name
@@ -80,19 +81,23 @@ def test_abilities_follow_the_upgrade_and_rollback_of_each_peer(loopback, old):
         kept, one, other = peers = form(loopback, "kept", "pair", "pair")
     release = kept.api("/v1/status")["version"]
     agree(peers)
-    assert abilities(kept, "pair") == GUESSED[release]
-    warning, = warnings(kept, "pair")
-    assert f"pair runs release {release}" in warning
-    assert ("it may be" in warning) == (release == "0.2.0")
+    of_release = abilities(kept, "pair")
+    if old in WITHOUT_ABILITIES:
+        assert of_release == GUESSED[release]
+        warning, = warnings(kept, "pair")
+        assert f"pair runs release {release}" in warning
+        assert ("it may be" in warning) == (release == "0.2.0")
+    else:
+        assert "spreads" in of_release
 
     def writes():
         return sum(entry["counter"] for entry in record(kept, "pair")[0]["context"])
 
     # The peer with the lower key writes the cluster's version, so each of the two goes back once.
-    for peer, folder, is_able in (
+    for peer, folder, is_upgraded in (
             (one, new, False), (other, new, True), (one, old, False), (one, new, True), (other, old, False),
             (one, old, False)):
-        before = writes()
+        before, is_able = writes(), is_upgraded or "spreads" in of_release
         peer.kill(signal.SIGTERM)
         with programs(folder):
             peer.start()
@@ -100,7 +105,7 @@ def test_abilities_follow_the_upgrade_and_rollback_of_each_peer(loopback, old):
         clusters.eventually(lambda is_able=is_able: ("spreads" in abilities(kept, "pair")) == is_able, DEADLINE,
                             "the older cluster holds the abilities of the pair", 0.2)
         agree(peers)
-        assert is_able or abilities(kept, "pair") <= GUESSED[release]
+        assert is_upgraded or abilities(kept, "pair") <= of_release
         assert bool(warnings(kept, "pair")) != is_able
         with programs(old):
             assert len(json.loads(peer.cli("get", "clusters", "-o", "json"))) == 2
@@ -108,8 +113,8 @@ def test_abilities_follow_the_upgrade_and_rollback_of_each_peer(loopback, old):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not OLD, reason="STARLING_OLD_BIN is not set: there are no older programs to mix with")
-@pytest.mark.parametrize("old", OLD or [None])
+@pytest.mark.skipif(not WITHOUT_ABILITIES, reason="STARLING_OLD_BIN has no release before 0.3.0")
+@pytest.mark.parametrize("old", WITHOUT_ABILITIES or [None])
 def test_plan_refuses_access_rules_that_a_member_concerned_cannot_read(loopback, old):
     new, kept = peers = form(loopback, "new", "kept")
     kept.kill(signal.SIGTERM)

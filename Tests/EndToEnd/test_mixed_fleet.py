@@ -7,15 +7,14 @@ import itertools
 import json
 import os
 import signal
-import subprocess
 import sys
 import unittest.mock
 
 import pytest
 
-from lab import clusters, demo, internet, namespaces
+from lab import clusters, demo, internet, namespaces, older
 
-OLD = [folder for folder in os.environ.get("STARLING_OLD_BIN", "").split(",") if folder]
+OLD = older.DIRECTORIES
 DEADLINE = 60
 
 pytestmark = [
@@ -109,13 +108,15 @@ def test_old_and_new_sites_share_a_slice(hosts, old):
         lambda: all(site.api("/v1/status")["clusters"]["alive"] == 3 for site in hosts.clusters.values()),
         DEADLINE, "each site hears the others", 0.2)
     apply(fresh)
-    with pytest.raises(RuntimeError, match="kept runs release .*, which cannot reach further blocks"):
-        fresh.cli("slice", "grow", demo.SLICE, "fresh", "--yes")
+    lacks_abilities = older.is_before("0.3.0", old)
+    refusal = pytest.raises(RuntimeError, match="kept runs release .*, which cannot reach further blocks")
+    with refusal if lacks_abilities else contextlib.nullcontext():
+        fresh.cli("slice", "grow", demo.SLICE, "fresh", "--yes", "--wait")
     assert_all_reach_all(hosts)
     assert_follows_exports(kept, fresh)
     assert_follows_exports(fresh, kept)
     able = {member["cluster"] for member in fresh.api("/v1/members") if "spreads" in member["abilities"]}
-    assert able == {"upgraded", "fresh"}
+    assert able == ({"upgraded", "fresh"} if lacks_abilities else {"kept", "upgraded", "fresh"})
     findings = json.loads(fresh.cli("doctor", "-o", "json", check=False).stdout)["findings"]
     assert [(finding["code"], finding["cluster"]) for finding in findings] == [("VersionSkew", "kept")]
 
@@ -126,9 +127,9 @@ def test_old_and_new_sites_share_a_slice(hosts, old):
     assert [site.api("/v1/conflicts") for site in hosts.clusters.values()] == [[], [], []]
 
 
-@pytest.mark.parametrize("older", ["a", "b"], ids=["relay", "end"])
+@pytest.mark.parametrize("kept", ["a", "b"], ids=["relay", "end"])
 @pytest.mark.parametrize("old", OLD or [None])
-def test_a_narrow_path_is_left_for_a_relay_beside_an_old_site(old, older):
+def test_a_narrow_path_is_left_for_a_relay_beside_an_old_site(old, kept):
     if reason := namespaces.supported():
         pytest.skip(f"no traffic without namespaces: {reason}")
     with internet.Internet() as net:
@@ -143,13 +144,13 @@ def test_a_narrow_path_is_left_for_a_relay_beside_an_old_site(old, older):
                 site.wait_joined(DEADLINE)
             net.apply()
         for site in net.clusters.values():
-            if site.name != older:
+            if site.name != kept:
                 site.kill(signal.SIGTERM)
                 site.start()
                 site.wait_joined(DEADLINE)
 
         # 0.1.0 does not notice that its own large packets are lost, so there the new site has to call first.
-        is_blind = older == "b" and subprocess.check_output([f"{old}/starling", "--version"]).strip() == b"0.1.0"
+        is_blind = kept == "b" and older.is_before("0.2.0", old)
 
         def talk(relay):
             for client, server in ((c, b), (b, c)) if is_blind else ((b, c), (c, b)):
@@ -161,4 +162,4 @@ def test_a_narrow_path_is_left_for_a_relay_beside_an_old_site(old, older):
         clusters.eventually(lambda: talk("a"), DEADLINE, "a relayed tunnel", 0.2)
         internet.remove_filters(net.core)
         clusters.eventually(lambda: talk(None), DEADLINE, "a direct tunnel again", 0.2)
-        assert not net.clusters[older].metric(r"starling_\w+_dropped\w*", '.*reason="malformed".*')
+        assert not net.clusters[kept].metric(r"starling_\w+_dropped\w*", '.*reason="malformed".*')

@@ -9,6 +9,7 @@ import unittest.mock
 
 import pytest
 
+from lab import older
 from lab.clusters import eventually
 from lab.kubernetes_api import install, kubeconfigs
 from lab.kubernetes_lab import SLICE, KubernetesLab
@@ -249,10 +250,10 @@ def test_a_peer_that_is_cut_off_deletes_only_what_no_one_declared_meanwhile(flee
 @pytest.fixture
 def older_signer(other):
     """Lets b run an earlier release that signs. The function that it gives starts b with this release."""
-    folders = [folder for folder in os.environ.get("STARLING_OLD_BIN", "").split(",")
-               if folder and b"--cluster" in subprocess.check_output([f"{folder}/starling", "grant", "--help"])]
+    folders = [folder for folder in older.DIRECTORIES if older.is_before("0.3.0", folder)
+               and b"--cluster" in subprocess.check_output([f"{folder}/starling", "grant", "--help"])]
     if not folders:
-        pytest.skip("STARLING_OLD_BIN has no release that signs Slice objects")
+        pytest.skip("STARLING_OLD_BIN has no release before 0.3.0 that signs Slice objects")
 
     def restart(meanwhile=lambda: None):
         other.b.kill(signal.SIGTERM)

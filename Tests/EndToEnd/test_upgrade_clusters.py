@@ -16,15 +16,10 @@ from lab import advice, built_images, edits, installed
 from lab.clusters import binaries, eventually
 from lab.installed import HOME, NAMESPACE
 from lab.kube.traits import Traits
+from lab.older import DIRECTORIES, is_before, version
 from lab.workloads import PEERS, Workloads
 
-
-def version(folder):
-    return subprocess.check_output([pathlib.Path(folder, "starling"), "--version"], text=True).strip()
-
-
-OLD = [pathlib.Path(folder) for folder in os.environ.get("STARLING_OLD_BIN", "").split(",")
-       if folder and version(folder) != "0.1.0"]
+OLD = [pathlib.Path(folder) for folder in DIRECTORIES if not is_before("0.2.0", folder)]
 
 pytestmark = [
     pytest.mark.slow,
@@ -58,6 +53,9 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
     bare = list(lab.clusters)
     older, newer = version(old), version(binaries())
     assert older != newer
+    # NodeTables, abilities and further blocks are in all releases from 0.3.0 on.
+    is_early = is_before("0.3.0", old)
+    older_facts = {None if is_early else "Shared"}
     for archive in older_images.glob("*.tar"):
         lab.registry.push(archive, f"{archive.stem}:{older}")
     both = [f"--context={context}" for context in bare]
@@ -98,7 +96,7 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
         uses = {one["spec"].get("table") for one in networks}
         return "starling-divert" in node.run("nft", "list", "tables") and uses
     if diverted:
-        eventually(lambda: shared_facts() == {None}, 60, "the older agent diverts", 1)
+        eventually(lambda: shared_facts() == older_facts, 60, "the older agent diverts", 1)
 
     for step, peers, runs in (([], 2, newer), (["--rollback"], older_peers, older), ([], 2, newer)):
         # A release with one peer has no standby name server of its own.
@@ -106,12 +104,14 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
             assert installed.starling("upgrade", "--context", bare[0], *step) == 0
         if load:
             load.assert_no_loss()
-            eventually(lambda step=step: shared_facts() == {None if step else "Shared"}, 60, "the node diverts", 1)
+            facts = older_facts if step else {"Shared"}
+            eventually(lambda facts=facts: shared_facts() == facts, 60, "the node diverts", 1)
         assert edits.read(bare[0], has_names) == edited
         installed.deploy(bare)
         assert len(Workloads(eu).pods(PEERS)) == len(Workloads(eu).ready(PEERS)) == peers
         eventually(lambda peers=peers: members() == ["alive"] * peers, 60, f"the older cluster sees {peers} peers", 1)
-        eventually(lambda runs=runs: release() == (runs, runs == newer), 60, f"the older cluster sees {runs}", 1)
+        seen = (runs, runs == newer or not is_early)
+        eventually(lambda seen=seen: release() == seen, 60, f"the older cluster sees {runs}", 1)
         if step:
             # The rollback keeps this Secret, because it holds the only copy of the cluster's signing key.
             assert objects() == before | {"secret/starling-signer"}
@@ -119,8 +119,11 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
     assert installed.starling("upgrade", "--context", bare[1]) == 0
     installed.deploy(bare)
     advice.starling("slice", "grow", "default", "us", "--yes", "--wait")
-    refusal = advice.starling("upgrade", "--context", bare[0], "--rollback", status=1)
-    assert "cannot reach the further blocks of us" in refusal
+    if is_early:
+        refusal = advice.starling("upgrade", "--context", bare[0], "--rollback", status=1)
+        assert "cannot reach the further blocks of us" in refusal
+    else:
+        advice.starling("upgrade", "--context", bare[0], "--rollback", "--plan")
     assert release() == (newer, True)
     for context in bare:
         assert installed.starling("uninstall", "--context", context, "--yes") == 0
