@@ -7,13 +7,27 @@ runs:
   steps:
     - uses: mamba-org/setup-micromamba@v2
       with: {init-shell: none, micromamba-binary-path: "${{ runner.temp }}/micromamba"}
+    # deploy/build keys its entries by toolchain, flags and resolved versions. A saved cache never changes, so one
+    # for each week follows new releases of the dependencies.
+    - id: week
+      shell: bash
+      run: echo "number=$(date +%G-%V)" >>"$GITHUB_OUTPUT"
+    - uses: actions/cache@v4
+      with:
+        path: ~/.cache/starling
+        key: build-${{ runner.arch }}-${{ hashFiles('Package.swift', 'deploy/build*') }}-${{ steps.week.outputs.number }}
+        restore-keys: build-${{ runner.arch }}-
     # Nodes need the machine's cgroups, and disks that are not on the container's overlayfs.
     - shell: bash
       env: {COMMAND: "${{ inputs.command }}"}
       run: |
         sudo modprobe --all br_netfilter overlay tun vxlan
+        # The cache belongs to root in the container, and to the runner's user when it is saved.
+        mkdir -p ~/.cache/starling && sudo chown -R 0:0 ~/.cache/starling
+        trap 'sudo chown -R "$(id -u):$(id -g)" ~/.cache/starling' EXIT
         docker run --rm --init --privileged --cgroupns=host --volume /var/tmp \
           --volume "$RUNNER_TEMP/micromamba:/usr/local/bin/micromamba:ro" \
+          --volume "$HOME/.cache/starling:/root/.cache/starling" \
           --volume "$PWD:/starling" --workdir /starling swift:6.3-bookworm \
           sh -c "git config --global --add safe.directory /starling &&
             git config --global --add safe.directory /starling/.git && $COMMAND"
