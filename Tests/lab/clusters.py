@@ -113,8 +113,7 @@ class Cluster:
         namespaces.connect(self.node, bridge_side, host, "eth0")
         subnet = f"10.100.{len(self.workloads)}"
         self.node.ip(f"addr add {subnet}.1/24 dev {bridge_side}")
-        host.ip(f"addr add {subnet}.{number}/24 dev eth0")
-        host.ip(f"route add default via {subnet}.1")
+        host.ip(f"addr add {subnet}.{number}/24 dev eth0", f"route add default via {subnet}.1")
         address = f"{subnet}.{number}"
         self.workloads[namespace] = (host, address, f"{subnet}.1")
         self.services["workloads"].append({"namespace": namespace, "addresses": [address]})

@@ -111,9 +111,7 @@ class Mesh:
     # Plans and processes
 
     def public(self, name):
-        der = gateway_pair._openssl(
-            ["pkey", "-inform", "DER", "-pubout", "-outform", "DER"], self.keys[name])
-        return der[-32:]
+        return gateway_pair.public_key(self.keys[name])
 
     def path(self, name):
         return self.directory / f"{name}.json"

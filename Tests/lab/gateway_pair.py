@@ -2,6 +2,7 @@
 would make them, by OpenSSL."""
 
 import base64
+import functools
 import json
 import os
 import pathlib
@@ -23,6 +24,13 @@ def _text(data):
     return base64.b64encode(data).decode()
 
 
+@functools.cache
+def public_key(private: bytes) -> bytes:
+    """Returns the raw public key of an X25519 key in DER."""
+    der: bytes = _openssl(["pkey", "-inform", "DER", "-pubout", "-outform", "DER"], private)
+    return der[-32:]
+
+
 class Authority:
     """One cluster's CA."""
 
@@ -35,7 +43,7 @@ class Authority:
             "-keyout", str(self.key), "-out", str(self.certificate), "-days", "30",
             "-subj", f"/CN={cluster}"])
 
-    @property
+    @functools.cached_property
     def der(self):
         return _openssl(["x509", "-in", str(self.certificate), "-outform", "DER"])
 
@@ -84,9 +92,7 @@ class GatewayPlans:
                 self.directory, self.uri(name, part))
 
     def public(self, name):
-        der = _openssl(
-            ["pkey", "-inform", "DER", "-pubout", "-outform", "DER"], self.keys[name])
-        return der[-32:]
+        return public_key(self.keys[name])
 
     def write(self, name, listen, slices, endpoints, extra=None, streams=None):
         """Writes one gateway's plan. `slices`: by name its device, address, blocks by cluster, and

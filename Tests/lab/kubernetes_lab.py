@@ -246,7 +246,7 @@ class KubernetesLab(clusters.Lab):
 
     def form(self):
         """All clusters join, and one slice spans them."""
-        self.cli("init", "--name", "bench", "--out", self.directory / "admin")
+        self.init("bench")
         seeds = []
         for index, kubeconfig in enumerate(self.kubeconfigs):
             cluster = KubernetesCluster(self, chr(ord("a") + index), index, kubeconfig)

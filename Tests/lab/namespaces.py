@@ -22,6 +22,9 @@ def supported():
             return f"the {program} command ({package}) is not on the PATH"
     if not os.path.exists("/dev/net/tun"):
         return "/dev/net/tun is missing"
+    if not os.access("/dev/net/tun", os.R_OK | os.W_OK):
+        mode = os.stat("/dev/net/tun").st_mode & 0o777
+        return f"this user cannot open /dev/net/tun, which has the mode {mode:04o} (as root: chmod 0666 /dev/net/tun)"
     probe = f"starling-probe-{threading.get_native_id()}"
     steps = {
         "a network namespace, which takes the rights of root": f"netns add {probe}",
@@ -32,6 +35,8 @@ def supported():
     try:
         for what, arguments in steps.items():
             done = subprocess.run(["ip", *arguments.split()], capture_output=True, text=True)
+            if done.returncode != 0 and os.geteuid() != 0 and arguments.startswith("netns add"):
+                return "network namespaces take the rights of root"
             if done.returncode != 0:
                 return f"cannot create {what}: " + done.stderr.strip().replace(probe, "probe").partition("\n")[0]
         return None
@@ -57,11 +62,13 @@ class Namespace:
         subprocess.run(["ip", "netns", "add", name], check=True)
         self.ip("link set lo up")
 
-    def ip(self, arguments):
+    def ip(self, arguments, *more):
+        """Runs commands of `ip` in one process, up to the first that fails."""
+        words, batch = (["-batch", "-"], "\n".join([arguments, *more])) if more else (arguments.split(), None)
         # Half the cost of `ip netns exec`, which also copies the mounts.
-        done = self.call(lambda: subprocess.run(["ip", *arguments.split()], capture_output=True, text=True))
+        done = self.call(lambda: subprocess.run(["ip", *words], input=batch, capture_output=True, text=True))
         if done.returncode != 0:
-            raise RuntimeError(f"{self.name}: ip {arguments}: {done.stderr.strip()}")
+            raise RuntimeError(f"{self.name}: ip {batch or arguments}: {done.stderr.strip()}")
 
     def check(self, command):
         done = subprocess.run(self.command(command), capture_output=True, text=True)

@@ -63,8 +63,7 @@ class NodeCluster:
         self.lab, self.name, self.overlay = lab, name, overlay
         self.families, self.underlay = families, underlay
         self.lan = lab.namespace(f"{name}-lan")
-        self.lan.ip("link add br0 type bridge")
-        self.lan.ip("link set br0 up")
+        self.lan.ip("link add br0 up type bridge")
         self.network = 7 + 10 * index
         self.gateways = [self._gateway(number) for number in range(gateways)]
         self.nodes = [NodeHost(self, number) for number in range(2)]
@@ -73,9 +72,9 @@ class NodeCluster:
         """A leg in the cluster's own network."""
         namespaces.connect(self.lan, f"to{number}", namespace, device)
         self.lan.ip(f"link set to{number} master br0")
-        for family, length in ((V4, 24), (V6, 64)):
-            namespace.ip(
-                f"addr add {family.underlay(number)}/{length} dev {device}{family.suffix}")
+        namespace.ip(*(
+            f"addr add {family.underlay(number)}/{length} dev {device}{family.suffix}"
+            for family, length in ((V4, 24), (V6, 64))))
 
     def _gateway(self, number):
         made = self.lab.namespace(f"{self.name}-gw{number}")
@@ -227,11 +226,12 @@ class NodeHost:
         namespaces.connect(self.host, f"pod{last}", made, "eth0")
         for family in self.cluster.families:
             address, gateway = family.pod(self.number, last), family.pod(self.number, 1)
-            made.ip(f"addr add {address}/{family.bits} dev eth0{family.suffix}")
-            self.host.ip(f"addr add {gateway}/{family.bits} dev pod{last}{family.suffix}")
-            self.host.ip(f"route add {address}/{family.bits} dev pod{last}")
-            made.ip(f"route add {gateway}/{family.bits} dev eth0")
-            made.ip(f"route add default via {gateway}")
+            self.host.ip(
+                f"addr add {gateway}/{family.bits} dev pod{last}{family.suffix}",
+                f"route add {address}/{family.bits} dev pod{last}")
+            made.ip(
+                f"addr add {address}/{family.bits} dev eth0{family.suffix}",
+                f"route add {gateway}/{family.bits} dev eth0", f"route add default via {gateway}")
             if space == "shop":
                 self.sources[family].append(address)
             if export:
