@@ -58,6 +58,15 @@ def test_the_demo_says_before_the_build_what_it_will_show(copy, kind, outlook):
     assert result.get("http_via_tunnel", False) == outlook.startswith("with real traffic")
 
 
+@pytest.mark.parametrize(("kind", "obstacle"), [
+    ("closed-tun", "this user cannot open /dev/net/tun, which has the mode 0600"),
+    ("no-user-namespaces", "cannot enter a user namespace: unshare: ")])
+def test_the_demo_without_root_names_the_obstacle(copy, kind, obstacle):
+    outlook = "from lab import demo_start; print(demo_start.choose()[1])"
+    done = on(kind, copy, "PATH=/usr/sbin:/usr/bin", "PYTHONPATH=Tests", "python3", "-B", "-c", outlook)
+    assert "without traffic: " in done.stdout and obstacle in done.stdout and "mount" not in done.stdout, done
+
+
 @pytest.mark.parametrize("kind", ["user", "user-namespace", "container", "no-ip", "no-nft"])
 def test_the_demo_on_clusters_ends_before_the_build_with_the_reason(copy, kind):
     done = on(kind, copy, "deploy/demo", "--kubernetes")

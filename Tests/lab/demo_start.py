@@ -16,7 +16,7 @@ SET_UP = """
 done) && ip link set lo up && exec "$@"
 """
 USER_NAMESPACE = ["unshare", "--map-root-user", "--net", "--mount", "sh", "-c", SET_UP, "demo"]
-PROBE = "import sys; from lab import namespaces; sys.exit(namespaces.supported())"
+PROBE = "from lab import namespaces; print(namespaces.supported() or '')"
 CURE = """For real traffic it needs iproute2, nftables and /dev/net/tun, and either root or user namespaces.
 A container gets the device and the rights with `--privileged`."""
 
@@ -27,7 +27,11 @@ def choose() -> tuple[list[str], str]:
     if not reason:
         return [], "This machine runs the whole demo, with real traffic."
     try:
-        if subprocess.run([*USER_NAMESPACE, sys.executable, "-c", PROBE], capture_output=True).returncode == 0:
+        probe = subprocess.run([*USER_NAMESPACE, sys.executable, "-c", PROBE], capture_output=True, text=True)
+        # Outside of the user namespace, the lack of root hides every other obstacle.
+        if probe.returncode:
+            reason += "; cannot enter a user namespace: " + probe.stderr.strip().rpartition("\n")[2]
+        elif not (reason := probe.stdout.strip()):
             return USER_NAMESPACE, "This machine runs the whole demo, with real traffic, in a user namespace."
     except FileNotFoundError:
         reason += "; unshare is not on the PATH"

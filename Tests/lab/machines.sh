@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs a command as another kind of machine would, in network and mount namespaces of its own. Start it as root.
-# Usage: Tests/lab/machines.sh root|user|user-namespace|container|no-ip|no-nft COMMAND ...
+# Usage: Tests/lab/machines.sh root|user|closed-tun|no-user-namespaces|user-namespace|container|no-ip|no-nft COMMAND ...
 set -euo pipefail
 [ $# -gt 1 ] || { sed -n '2,3s/^# //p' "$0" >&2 && exit 2; }
 [ -n "${INSIDE:-}" ] || INSIDE=1 exec unshare --net --mount "$0" "$@"
@@ -16,6 +16,11 @@ user=(setpriv --reuid 65534 --regid 65534 --clear-groups)
 case $kind in
 root) exec "$@" ;;
 user) PATH=/usr/bin exec "${user[@]}" "$@" ;;
+closed-tun) chmod 600 /dev/net/tun && PATH=/usr/bin exec "${user[@]}" "$@" ;;
+no-user-namespaces) # unshare(2) refuses one in a chroot.
+  mkdir /var/tmp/root && mount --rbind / /var/tmp/root
+  PATH=/usr/bin exec /usr/sbin/chroot /var/tmp/root env --chdir "$PWD" "${user[@]}" "$@"
+  ;;
 user-namespace)
   exec "${user[@]}" unshare --map-root-user --net --mount \
     sh -c 'mount -t tmpfs none /run && ip link set lo up && exec "$@"' - "$@"
