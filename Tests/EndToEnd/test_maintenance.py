@@ -11,7 +11,6 @@ from lab.workloads import Workloads
 pytestmark = pytest.mark.disruptive
 
 
-@pytest.mark.slow
 def test_an_upgrade_replaces_every_image_and_loses_no_request(pair):
     if not os.environ.get("STARLING_TEST_TAG"):
         pytest.skip("STARLING_TEST_TAG is not set")

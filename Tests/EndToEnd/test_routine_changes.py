@@ -17,7 +17,6 @@ def test_removals_of_an_export_lose_no_request(pair, namespace):
     remove_export(2, *(Application(context, "shared", namespace=namespace) for context in pair))
 
 
-@pytest.mark.slow
 def test_a_deployment_moves_to_the_other_cluster_and_back_and_loses_no_request(with_starling):
     """Clients call `web`, and CoreDNS caches its answers."""
     moving.there_and_back(with_starling).assert_no_loss()
