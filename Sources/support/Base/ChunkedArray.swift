@@ -2,11 +2,11 @@
 /// States of a million changesets are copied to be looked at, and thousands of equal ones share
 /// what they hold.
 public struct ChunkedArray<Element: Sendable>: Sendable {
-  private static var bits: Int { 6 }
-  private static var chunk: Int { 1 << bits }
+  @inlinable static var bits: Int { 6 }
+  @inlinable static var chunk: Int { 1 << bits }
 
   /// All full but the last.
-  private var chunks: [[Element]] = []
+  @usableFromInline var chunks: [[Element]] = []
   public private(set) var count = 0
 
   public init() {}
@@ -33,7 +33,8 @@ extension ChunkedArray: RandomAccessCollection, MutableCollection {
   @inlinable public func index(after i: Int) -> Int { i + 1 }
   @inlinable public func index(before i: Int) -> Int { i - 1 }
 
-  public subscript(position: Int) -> Element {
+  // Unless the caller's module can specialize it, each access looks up the metadata of `[Element]`.
+  @inlinable public subscript(position: Int) -> Element {
     _read { yield chunks[position >> Self.bits][position & (Self.chunk - 1)] }
     _modify { yield &chunks[position >> Self.bits][position & (Self.chunk - 1)] }
   }

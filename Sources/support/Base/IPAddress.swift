@@ -63,17 +63,21 @@ public struct IPAddress: Hashable, Comparable, Sendable, CustomStringConvertible
   }
 
   private static func parseV4(_ text: some StringProtocol) -> UInt32? {
-    let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-    guard parts.count == 4 else { return nil }
-    var value: UInt32 = 0
-    for part in parts {
+    var (value, dots): (UInt32, Int) = (0, 0)
+    var octet: UInt32?
+    for byte in String(text).utf8 {
+      if byte == UInt8(ascii: "."), let complete = octet, dots < 3 {
+        (value, dots, octet) = (value << 8 | complete, dots + 1, nil)
+        continue
+      }
       // "010" is refused: some readers take it for octal.
-      guard (1...3).contains(part.utf8.count), part.utf8.count == 1 || part.utf8.first != 48,
-        part.utf8.allSatisfy({ (48...57).contains($0) }), let octet = UInt8(part)
-      else { return nil }
-      value = value << 8 | UInt32(octet)
+      guard (48...57).contains(byte), octet != 0 else { return nil }
+      let longer = (octet ?? 0) * 10 + UInt32(byte - 48)
+      guard longer <= 255 else { return nil }
+      octet = longer
     }
-    return value
+    guard dots == 3, let octet else { return nil }
+    return value << 8 | octet
   }
 
   private static func parseV6(_ text: some StringProtocol) -> UInt128? {
