@@ -188,7 +188,7 @@ let package = Package(
     core("Replication", ["Base", "SetReconciliation"], computes: true),
     core("Slices", ["Base", "Replication"]),
     core("Planning", ["Base", "Replication", "Slices"]),
-    core("Naming", ["Base", "Slices"]),
+    core("Naming", ["Base", "Slices"], computes: true),
     core("Tunnel", ["Base"], computes: true),
     core("Kubernetes", ["Base"]),
     core(

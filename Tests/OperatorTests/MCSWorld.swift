@@ -10,7 +10,10 @@ import Testing
 /// Clusters with objects, and the registers that they share: exports are published, imports are
 /// planned and carried out, until nothing is left to do.
 struct MCSWorld {
-  var registers = RegisterTable()
+  private final class Built { var view: ClustersetView? }
+
+  var registers = RegisterTable() { didSet { built = Built() } }
+  private var built = Built()
   var objects: [String: ClusterObjects] = [:]
   var allocators: [String: [String: AddressAllocator]] = [:]
   var reachable: [String: Set<String>] = [:]
@@ -73,7 +76,12 @@ struct MCSWorld {
     }
   }
 
-  var view: ClustersetView { ClustersetView(registers) }
+  /// Built from all registers, once after each change.
+  var view: ClustersetView {
+    let view = built.view ?? ClustersetView(registers)
+    built.view = view
+    return view
+  }
 
   mutating func put(
     _ type: ResourceType, _ namespace: String, _ name: String, labels: [String: String] = [:],
@@ -174,6 +182,8 @@ struct MCSWorld {
         now: now))
     let reachability = Reachability(
       local: cluster, reachable: reachable[cluster] ?? [], drained: drained)
+    let incremental = check(cluster, reachability)
+    guard !hasOrdinaryNames else { return incremental }
     let planner = ImportPlanner(
       view, observed,
       .init(
@@ -181,11 +191,9 @@ struct MCSWorld {
         local: reader.services, now: now))
     let statuses = ExportStatus.desired(
       reader.findings, view, observed, cluster: cluster, now: now)
-    let actions = ObjectDiffer.actions(
+    return ObjectDiffer.actions(
       planner.desired + statuses, observed: observed,
       managed: ImportPlanner.managed(imports: .serviceImports))
-    let incremental = check(cluster, reachability)
-    return hasOrdinaryNames ? incremental : actions
   }
 
   /// The peer of a cluster begins again, knowing nothing.
@@ -225,23 +233,22 @@ struct MCSWorld {
     #expect(writes.isEmpty, "all was written by the pass")
     #expect(allotted == allocators[cluster])
     // The full pass planned on the view before its own writes.
-    var complete = ClustersetView()
-    complete.rebuild(from: registers)
+    let complete = self.view
     planner.hasKubeProxy = hasKubeProxy
     let found = planner.plan(
       observed, view, reachability: ["blue": reachability], refusals: [:], now: now)
-    let full = ObjectDiffer.actions(
-      ImportPlanner(
-        complete, observed,
-        .init(
-          cluster: cluster, consent: consent, reachability: ["blue": reachability],
-          local: planner.local, now: now)
-      ).desired
-        + ExportStatus.desired(
-          ExportReader(observed, view: complete, cluster: cluster, consent: consent).findings,
-          complete, observed, cluster: cluster, now: now),
-      observed: observed, managed: ImportPlanner.managed(imports: .serviceImports))
     if !hasOrdinaryNames {
+      let full = ObjectDiffer.actions(
+        ImportPlanner(
+          complete, observed,
+          .init(
+            cluster: cluster, consent: consent, reachability: ["blue": reachability],
+            local: planner.local, now: now)
+        ).desired
+          + ExportStatus.desired(
+            ExportReader(observed, view: complete, cluster: cluster, consent: consent).findings,
+            complete, observed, cluster: cluster, now: now),
+        observed: observed, managed: ImportPlanner.managed(imports: .serviceImports))
       #expect(Set(found.map(Self.timeless)) == Set(full.map(Self.timeless)), "\(cluster)")
       #expect(found.count == full.count)
     }
