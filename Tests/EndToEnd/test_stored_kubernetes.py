@@ -12,7 +12,7 @@ from lab.kubernetes_api import API, Kubeconfig, kubeconfigs
 from lab.stored_site import CLUSTER, HOME
 
 # A peer writes these from what it finds in its cluster. The copy of the state has no register of a slice's own scope.
-OF_THE_CLUSTER = {"info", "namespaces", "gateway", "export", "replicas", "declares"}
+OF_THE_CLUSTER = {"info", "namespaces", "nodes", "gateway", "export", "replicas", "declares"}
 
 
 def recordings(*parts):
@@ -52,6 +52,10 @@ def start(peer, copy, phase="joined"):
     return peer
 
 
+def changed(recorded, found):
+    return {path: (values, found.get(path)) for path, values in recorded.items() if found.get(path) != values}
+
+
 def lasting(registers):
     return {path: values for path, values in registers.items() if not OF_THE_CLUSTER & set(path.split("/")[2:3])}
 
@@ -62,7 +66,7 @@ def test_a_peer_without_a_volume_has_its_slices_and_signs_with_its_key(site, rec
     site.create_secrets(stored.read(recording / "secrets.json"))
     peer = start(site.peer(), copy)
     recorded = lasting(copy.expected["registers"])
-    assert recorded.items() <= stored.registers(peer).items()
+    assert changed(recorded, stored.registers(peer)) == {}
     assert {f"slice/{one['name']}" for one in peer.api("/v1/slices")} == {
         path for path in recorded if path.rpartition("/")[0] == "slice"}
 
@@ -72,7 +76,7 @@ def test_a_peer_without_a_volume_has_its_slices_and_signs_with_its_key(site, rec
     site.sign(peer, "signed-2", "10.22.0.0/16")
     found = stored.registers(peer)
     assert found["slice/signed-2"][0]["author"] == recorded[f"cluster/{CLUSTER}/signer"][0]["value"]["key"]
-    assert recorded.items() <= found.items()
+    assert changed(recorded, found) == {}
 
 
 @pytest.mark.slow
@@ -114,7 +118,7 @@ def test_a_recovery_goes_on_and_an_outage_ends(site, recording):
     site.create_secrets(stored.read(recording / "secrets.json"))
     edge = start(stored_site.Peer(site.lab, "edge"), copy)
     recorded = {path: values for path, values in copy.expected["registers"].items() if path != "cluster/edge/info"}
-    assert recorded.items() <= stored.registers(edge).items()
+    assert changed(recorded, stored.registers(edge)) == {}
 
     peer, marks = site.peer(), {"restored", "missing-state"}
     (copy.folder / peer.name).rename(peer.directory / "data")
@@ -123,7 +127,7 @@ def test_a_recovery_goes_on_and_an_outage_ends(site, recording):
     outage, = (path for path in recorded if "/outage/" in path)
     eventually(lambda: outage not in stored.values(edge), stored.DEADLINE, "the outage ends", 0.5)
     del recorded[outage]
-    assert lasting(recorded).items() <= stored.registers(peer).items()
+    assert changed(lasting(recorded), stored.registers(peer)) == {}
     eventually(lambda: "synced with other peers" in peer.log_tail(1000), stored.DEADLINE, "the recovery ends")
     peer.kill(signal.SIGTERM)
     assert not marks & stored.store_keys(peer)
