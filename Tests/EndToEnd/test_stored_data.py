@@ -3,6 +3,7 @@
 A stored peer runs without the others, so that none can repair its store."""
 
 import contextlib
+import ipaddress
 import json
 import pathlib
 import re
@@ -152,6 +153,22 @@ def test_exports_made_by_command_open_from_either_copy(copy, lost):
         start(copy.peer("us-1"))
     start(peer)
     assert_commanded(peer, copy.expected)
+
+
+@pytest.mark.parametrize("release", releases("grown"))
+def test_addresses_in_a_further_block_stay(hosts, release):
+    def addresses(registers):
+        return {path: values[0]["value"]["endpoints"][0]["address"]
+                for path, values in registers.items() if re.search(r"/web-\d+/0$", path)}
+    copy = stored.Copy(hosts, release / "stored" / "grown", stored.FIVE_YEARS)
+    recorded = addresses(copy.expected["registers"])
+    assert len({ipaddress.ip_interface(f"{address}/28").network for address in recorded.values()}) == 2
+    peer = copy.peer("eu-1")
+    add_export(copy.folder / "eu-1.services.yaml", peer.address)
+    start(peer)
+    added, = wait_for_register(peer, "slice/blue/export/eu-1/shop/added/0")
+    assert addresses(stored.registers(peer)) == recorded
+    assert added["value"]["endpoints"][0]["address"] not in recorded.values()
 
 
 def test_an_identity_alone_restores_its_peer(copy):

@@ -66,6 +66,11 @@ spec:
   access: {mode: DryRun}
   qos: {profile: green}
 """
+# A block has room for ten addresses.
+TINY = HEAD + """\
+metadata: {name: blue}
+spec: {cidr: 10.11.0.0/24, maxClusters: 16, members: [{cluster: eu-1, namespaces: [shop]}]}
+"""
 QOS = "  qos: {ceilingKbps: 50000}\n"
 # Only the peers of the recording can resolve this name. Later peers have its address from their stores alone.
 NAME, ADDRESS, WITHIN = "orders.stored.example", "192.0.2.77", "192.0.2.64/26"
@@ -207,8 +212,28 @@ def record_founding(lab: clusters.Lab, target: pathlib.Path) -> None:
     stored.save_admin(admin, target)
 
 
+def record_growth(lab: clusters.Lab, target: pathlib.Path) -> None:
+    """A host whose first block is full, and whose last exports have addresses in a further block."""
+    target = target / "grown"
+    target.mkdir()
+    lab.init("grown")
+    peer = lab.cluster("eu-1")
+    peer.start(peer.cli("token", "create", "--cluster", peer.name).strip())
+    peer.wait_joined(stored.DEADLINE)
+    stored.wait_for(peer, "cluster/eu-1/info")
+    peer.cli("apply", "-f", "-", "--yes", "--wait", stdin=TINY)
+    peer.cli("slice", "grow", "blue", peer.name, "--yes", "--wait")
+    # In descending order, so that a peer that allocates again in the order of the names gets another result.
+    for number in reversed(range(12)):
+        peer.export("shop", f"web-{number:02}", 80, [peer.address], "blue")
+        stored.wait_for(peer, f"slice/blue/export/eu-1/shop/web-{number:02}/0")
+    stored.write(target / "expected.json", stored.description(peer))
+    stored.save_peer(peer, target)
+    stored.save_admin(lab.directory / "admin", target)
+
+
 def record(target: pathlib.Path) -> None:
-    for step in (record_fleet, record_secrets, record_founding):
+    for step in (record_fleet, record_secrets, record_founding, record_growth):
         with contextlib.closing(clusters.Lab()) as lab:
             lab.passphrase.write_text(stored.PASSPHRASE + "\n")
             step(lab, target)

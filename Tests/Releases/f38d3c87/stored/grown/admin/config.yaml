@@ -1,0 +1,3 @@
+clusterSet: grown
+genesis: genesis
+key: root.key
