@@ -6,6 +6,7 @@
 #   scratch/    SwiftPM's directory
 #   owner       the clone whose modules are in it
 #   checksum    of scratch/ as the last build left it; missing after an interrupted build
+#   unchecked   exists once a build was interrupted: later checksums can include damage from that time
 
 cache_entries_kept=3
 
@@ -57,14 +58,13 @@ cache_changed_sources() {
 cache_empty() {
   rm -rf "$entry"
   mkdir -p "$entry/scratch"
-  is_cache_sound=true
 }
 
 # Usage: cache_open KEY CLONES_BUILD_DIRECTORY
-# Locks the entry until the script ends, and sets `entry`. `is_cache_sound` is false if it could not be checked.
+# Locks the entry until the script ends, and sets `entry`.
 cache_open() {
   local lock
-  entry=$cache/$1 is_cache_sound=true
+  entry=$cache/$1
   exec {lock}>"$entry.lock"
   if ! flock --nonblock "$lock"; then
     echo "waiting for another build that uses $entry" >&2
@@ -74,7 +74,7 @@ cache_open() {
   if [ ! -d "$entry/scratch" ]; then
     cache_empty
   elif [ ! -e "$entry/checksum" ] && [ -z "$(cache_changed_sources)" ]; then
-    is_cache_sound=false
+    touch "$entry/unchecked"
   elif [ "$(cache_checksum)" != "$(cat "$entry/checksum" 2>/dev/null)" ]; then
     echo "the build cache $entry is damaged; compiling the dependencies again" >&2
     cache_empty
@@ -97,9 +97,16 @@ cache_claim() {
 
 # Call it when SwiftPM has ended by itself.
 cache_close() {
-  if $is_cache_sound; then
-    cache_checksum >"$entry/checksum.new" && mv "$entry/checksum.new" "$entry/checksum"
-  fi
+  cache_checksum >"$entry/checksum.new" && mv "$entry/checksum.new" "$entry/checksum"
+}
+
+# Usage: cache_can_explain LOG_OF_A_FAILED_BUILD
+# An error in a file of the clone is the clone's, unless a module did not load: Swift reports that at the `import`
+# (share/swift/diagnostics/en.strings of the toolchain).
+cache_can_explain() {
+  [ -e "$entry/unchecked" ] || return 1
+  ! grep -F "$(pwd -P)/" "$1" | grep -E '^/.*:[0-9]+: error:' |
+    grep -vE '(build|load|compiled|required|such) ([A-Za-z-]+ )?module' >/dev/null
 }
 
 # SwiftPM compares only the sizes and times of files, and keeps modules that the package no longer has.

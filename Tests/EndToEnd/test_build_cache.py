@@ -124,6 +124,20 @@ def test_a_damaged_cache_is_built_again(machine):
         assert output(clone) == f"one 1 {file}"
 
 
+def test_damage_that_one_build_does_not_meet_is_repaired_by_the_next(machine):
+    clone = machine.clone("first", "one")
+    machine.build(clone)
+    machine.cached("checksum").unlink()
+    # With its size and time, so that SwiftPM does not compile it again.
+    module = machine.cached("scratch/*/debug/Modules/Outside.swiftmodule")
+    before = module.stat()
+    module.write_bytes(bytes(before.st_size))
+    os.utime(module, ns=(before.st_atime_ns, before.st_mtime_ns))
+    assert machine.build(clone) == set()
+    assert machine.build(machine.clone("second", "two")) == THEIRS | OURS and "may be damaged" in machine.said
+    assert output(machine.root / "second") == "two 1"
+
+
 def test_a_mistake_in_our_code_or_an_interruption_keeps_the_dependencies(machine):
     clone = machine.clone("first", "one")
     machine.build(clone)
