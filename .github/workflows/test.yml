@@ -15,7 +15,7 @@ jobs:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
       - uses: ./.github/actions/on-debian
-        with: {command: .ci/run}
+        with: {command: .ci/run, saves-cache: "true"}
       - uses: actions/upload-artifact@v4
         if: failure()
         with: {name: reports, path: .build/reports, include-hidden-files: true}

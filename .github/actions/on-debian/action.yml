@@ -2,6 +2,7 @@ name: on Debian 12
 description: Runs a command of the checkout in a container that can run the lab's clusters.
 inputs:
   command: {description: A line for the shell., required: true}
+  saves-cache: {description: Whether to save the build cache. Set it if the command builds all dependencies., default: "false"}
 runs:
   using: composite
   steps:
@@ -12,7 +13,8 @@ runs:
     - id: week
       shell: bash
       run: echo "number=$(date +%G-%V)" >>"$GITHUB_OUTPUT"
-    - uses: actions/cache@v4
+    - id: cache
+      uses: actions/cache/restore@v4
       with:
         path: ~/.cache/starling
         key: build-${{ runner.arch }}-${{ hashFiles('Package.swift', 'deploy/build*') }}-${{ steps.week.outputs.number }}
@@ -31,3 +33,8 @@ runs:
           --volume "$PWD:/starling" --workdir /starling swift:6.3-bookworm \
           sh -c "git config --global --add safe.directory /starling &&
             git config --global --add safe.directory /starling/.git && $COMMAND"
+    - if: ${{ !cancelled() && inputs.saves-cache == 'true' && steps.cache.outputs.cache-hit != 'true' }}
+      uses: actions/cache/save@v4
+      with:
+        path: ~/.cache/starling
+        key: ${{ steps.cache.outputs.cache-primary-key }}
