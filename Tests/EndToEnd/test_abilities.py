@@ -93,6 +93,10 @@ def test_abilities_follow_the_upgrade_and_rollback_of_each_peer(loopback, old):
     def writes():
         return sum(entry["counter"] for entry in record(kept, "pair")[0]["context"])
 
+    def is_followed(is_upgraded):
+        found = abilities(kept, "pair")
+        return "spreads" in found if is_upgraded else found <= of_release
+
     # The peer with the lower key writes the cluster's version, so each of the two goes back once.
     for peer, folder, is_upgraded in (
             (one, new, False), (other, new, True), (one, old, False), (one, new, True), (other, old, False),
@@ -102,10 +106,10 @@ def test_abilities_follow_the_upgrade_and_rollback_of_each_peer(loopback, old):
         with programs(folder):
             peer.start()
         peer.wait_joined(DEADLINE)
-        clusters.eventually(lambda is_able=is_able: ("spreads" in abilities(kept, "pair")) == is_able, DEADLINE,
+        clusters.eventually(lambda is_upgraded=is_upgraded: is_followed(is_upgraded), DEADLINE,
                             "the older cluster holds the abilities of the pair", 0.2)
         agree(peers)
-        assert is_upgraded or abilities(kept, "pair") <= of_release
+        assert is_followed(is_upgraded)
         assert bool(warnings(kept, "pair")) != is_able
         with programs(old):
             assert len(json.loads(peer.cli("get", "clusters", "-o", "json"))) == 2
