@@ -104,7 +104,7 @@ cache_close() {
 # An error in a file of the clone is the clone's, unless a module did not load: Swift reports that at the `import`
 # (share/swift/diagnostics/en.strings of the toolchain).
 cache_can_explain() {
-  [ -e "$entry/unchecked" ] || return 1
+  [ -e "$entry/unchecked" ] && ! grep -q '^error: no product named' "$1" || return 1
   ! grep -F "$(pwd -P)/" "$1" | grep -E '^/.*:[0-9]+: error:' |
     grep -vE '(build|load|compiled|required|such) ([A-Za-z-]+ )?module' >/dev/null
 }

@@ -61,9 +61,9 @@ class Machine:
             shutil.copy(ROOT / "deploy" / script, root / "deploy")
         return root
 
-    def build(self, clone, status=0, **variables):
+    def build(self, clone, *products, status=0, **variables):
         """Returns the modules that were compiled."""
-        done = subprocess.run([clone / "deploy/build", "--debug"], env=self.environment | variables,
+        done = subprocess.run([clone / "deploy/build", "--debug", *products], env=self.environment | variables,
                               capture_output=True, text=True)
         assert done.returncode == status, done.stderr
         self.said = done.stderr
@@ -147,6 +147,7 @@ def test_a_mistake_in_our_code_or_an_interruption_keeps_the_dependencies(machine
         assert not machine.build(clone, status=1) & THEIRS and "cannot find 'mistake'" in machine.said
         for checksum in machine.cache.glob("*/checksum"):
             checksum.unlink()
+    assert not machine.build(clone, "typo", status=1) and "no product named 'typo'" in machine.said
     main.write_text('print("corrected")\n')
     assert machine.build(clone) == {"tool"}
     assert output(clone) == "corrected" and machine.cached("checksum")
@@ -157,4 +158,4 @@ def test_one_variable_turns_the_cache_off(machine):
     assert machine.build(clone, STARLING_BUILD_CACHE="off") == THEIRS | OURS
     assert output(clone) == "one 1" and not machine.cache.exists()
     machine.build(clone, status=2, STARLING_BUILD_CACHE="no")
-    assert "'off' or to an absolute path" in machine.said
+    assert "'off' or to an absolute path" in machine.said and "building" not in machine.said
