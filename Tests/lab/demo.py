@@ -253,7 +253,7 @@ def main():
 
     reason = namespaces.supported()
     if reason:
-        say(f"no namespaces here ({reason}): the control plane runs on loopback, without traffic")
+        say(f"the control plane runs on loopback, without traffic: {reason}")
     clusters.poll_precisely()
     failed = None
     with clusters.Lab(isolated=reason is None) as lab:
