@@ -15,7 +15,8 @@ final class KeyRing: Sendable {
 
   private static func sign(_ message: [UInt8], secret: UInt64) -> Signature {
     let word = mix(message, secret)
-    let bytes = (0..<64).map { UInt8(truncatingIfNeeded: (word &+ secret) >> UInt64($0 % 8 * 8)) }
+    var bytes = withUnsafeBytes(of: (word &+ secret).littleEndian) { [UInt8]($0) }
+    while bytes.count < 64 { bytes += bytes }
     guard let signature = Signature(bytes) else { preconditionFailure("64 bytes") }
     return signature
   }

@@ -332,10 +332,10 @@ final class Network {
     heap.removeLast()
     var parent = 0
     while true {
+      let (left, right) = (2 * parent + 1, 2 * parent + 2)
       var least = parent
-      for child in [2 * parent + 1, 2 * parent + 2] where child < heap.count {
-        if isBefore(child, least) { least = child }
-      }
+      if left < heap.count, isBefore(left, least) { least = left }
+      if right < heap.count, isBefore(right, least) { least = right }
       if least == parent { return }
       heap.swapAt(parent, least)
       parent = least
@@ -343,7 +343,8 @@ final class Network {
   }
 
   private func isBefore(_ a: Int, _ b: Int) -> Bool {
-    (heap[a].time, heap[a].order) < (heap[b].time, heap[b].order)
+    let (first, second) = (heap[a].time, heap[b].time)
+    return first == second ? heap[a].order < heap[b].order : first < second
   }
 
   // MARK: Looking

@@ -50,12 +50,13 @@ import Tunnel
 
   /// The addresses in the import's EndpointSlices.
   private func listed(onlyInUse: Bool = true) -> [String] {
-    world.objects.all(.endpointSlices).filter {
+    let slices = world.objects.all(.endpointSlices).filter {
       $0.labels[MCS.serviceNameLabel] == "web"
         && (!onlyInUse || $0.labels[ObjectNames.serviceName] != nil)
-    }.flatMap { $0.json["endpoints"]?.array ?? [] }
-      .filter { !onlyInUse || $0.at("conditions", "ready") == true }
-      .compactMap { $0["addresses"]?.array?.first?.string }.sorted()
+    }
+    let all: [JSON] = slices.flatMap { $0.json["endpoints"]?.array ?? [] }
+    let wanted = all.filter { !onlyInUse || $0.at("conditions", "ready") == true }
+    return wanted.compactMap { $0["addresses"]?.array?.first?.string }.sorted()
   }
 
   // MARK: Access filters
