@@ -33,7 +33,7 @@ runs:
           --volume "$PWD:/starling" --workdir /starling swift:6.3-bookworm \
           sh -c "git config --global --add safe.directory /starling &&
             git config --global --add safe.directory /starling/.git && $COMMAND"
-    - if: ${{ !cancelled() && inputs.saves-cache == 'true' && steps.cache.outputs.cache-hit != 'true' }}
+    - if: ${{ success() && inputs.saves-cache == 'true' && steps.cache.outputs.cache-hit != 'true' }}
       uses: actions/cache/save@v4
       with:
         path: ~/.cache/starling
