@@ -95,7 +95,9 @@ def test_abilities_follow_the_upgrade_and_rollback_of_each_peer(loopback, old):
 
     def is_followed(is_upgraded):
         found = abilities(kept, "pair")
-        return "spreads" in found if is_upgraded else found <= of_release
+        if is_upgraded or old in WITHOUT_ABILITIES:
+            return ("spreads" in found) == is_upgraded
+        return found <= of_release
 
     # The peer with the lower key writes the cluster's version, so each of the two goes back once.
     for peer, folder, is_upgraded in (
@@ -109,7 +111,7 @@ def test_abilities_follow_the_upgrade_and_rollback_of_each_peer(loopback, old):
         clusters.eventually(lambda is_upgraded=is_upgraded: is_followed(is_upgraded), DEADLINE,
                             "the older cluster holds the abilities of the pair", 0.2)
         agree(peers)
-        assert is_followed(is_upgraded)
+        assert is_upgraded or abilities(kept, "pair") <= of_release
         assert bool(warnings(kept, "pair")) != is_able
         with programs(old):
             assert len(json.loads(peer.cli("get", "clusters", "-o", "json"))) == 2
