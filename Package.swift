@@ -444,8 +444,8 @@ let package = Package(
     tests(
       "Operator",
       [
-        "Base", "Controller", "Kubernetes", "Membership", "Naming", "NodeObjects", "Nodes", "Peer",
-        "Planning", "Replication", "Slices", "Tunnel",
+        "Base", "Connections", "Controller", "Kubernetes", "Membership", "Naming", "Netlink",
+        "NodeObjects", "Nodes", "Peer", "Planning", "Replication", "Slices", "Standalone", "Tunnel",
       ]),
     tests("Installer", ["Base", "Kubernetes", "Operator", "Slices"]),
     tests("InstallerIO", ["Base", "Installer", "Kubernetes"]),
