@@ -22,8 +22,9 @@ RECORDS = "Sources/slices/Controller/ClusterRecords.swift"
 REACHABILITY = "Sources/slices/Controller/ReachabilityTracker.swift"
 SILENCE = "Sources/slices/Controller/SilenceTracker.swift"
 OPERATOR = "Sources/kubernetes/Operator/Operator.swift"
-BORROWED = "Sources/kubernetes/Operator/Services/BorrowedEndpoints.swift"
-STALE = "Sources/kubernetes/Operator/Services/StaleEndpoints.swift"
+BORROWED = "Sources/kubernetes/Operator/Routes/BorrowedEndpoints.swift"
+DELIVERY = "Sources/kubernetes/Operator/Routes/Delivery.swift"
+STALE = "Sources/kubernetes/Operator/Routes/StaleEndpoints.swift"
 CLAIMS = "Sources/kubernetes/Operator/Services/NameClaims.swift"
 SHARES = "Sources/slices/Slices/Spread/SpreadShares.swift"
 KEEPER = "Sources/slices/Controller/Spread/ReplicaKeeper.swift"
@@ -336,9 +337,9 @@ MUTANTS = [
     ),
     (
         "traffic: a removed export falls back to the cluster's own slice addresses",
-        "Sources/kubernetes/Operator/Services/ImportPlanner.swift",
-        "    let service = signed.replacingEndpoints(",
-        "    let service = MUTANT && own[signed.service] == nil ? signed : signed.replacingEndpoints(",
+        "Sources/kubernetes/Operator/Services/ServicePlan.swift",
+        "own: local?.reached ?? []",
+        "own: local?.reached ?? (MUTANT ? nil : [])",
     ),
     (
         "traffic: a withdrawn endpoint stops being served at once", LEDGER,
@@ -429,22 +430,22 @@ MUTANTS = [
     (
         "spread: spare replicas stay four times as long", KEEPER,
         "    let asked = max(asked, workload.leastCount)",
-        "    let patience = MUTANT ? patience * 4 : patience\n    let asked = max(asked, workload.leastCount)",
+        "    let spareTime = MUTANT ? spareTime * 4 : spareTime\n    let asked = max(asked, workload.leastCount)",
     ),
     (
         "twins: borrowed endpoints replace a terminating Pod", BORROWED,
-        "let givesWay = ready.isEmpty &&",
-        "let givesWay = MUTANT ? ready.isEmpty : ready.isEmpty &&",
+        "as: rules.selected[pods]",
+        "as: MUTANT && pods == .terminating ? .ready : rules.selected[pods]",
     ),
     (
-        "twins: the reserve serves beside the last Pod", BORROWED,
-        "if canDivert, !sharesLoad,",
-        "if !MUTANT, canDivert, !sharesLoad,",
+        "twins: the reserve serves beside the last Pod", DELIVERY,
+        "platform.allAgentsReadTables ? .diverted",
+        "platform.allAgentsReadTables && !MUTANT ? .diverted",
     ),
     (
-        "twins: with span=true, kube-proxy gives remote endpoints to outside clients", BORROWED,
-        "isHidden = mayHide",
-        "isHidden = mayHide && !MUTANT",
+        "twins: with span=true, kube-proxy gives remote endpoints to outside clients", DELIVERY,
+        "mayHide && hasOwnPods",
+        "mayHide && hasOwnPods && !MUTANT",
     ),
     (
         "twins: a stand-in takes the name of a deleted Service", CLAIMS,
@@ -494,14 +495,14 @@ MUTANTS = [
     ),
     (
         "twins: without a peer, borrowed endpoints stay beside the first Pod", BORROWED,
-        "if yields {",
-        "if yields, !MUTANT {",
+        "isShared ? nil :",
+        "isShared || MUTANT ? nil :",
     ),
     (
         "twins: without a leader, nodes keep to a remote Pod that has gone",
-        "Sources/kubernetes/Operator/Tables/FallbackOrder.swift",
-        "out.isProbed = port",
-        "out.isProbed = !MUTANT && port",
+        "Sources/kubernetes/Operator/Routes/Failover.swift",
+        "entry.isProbed = port",
+        "entry.isProbed = !MUTANT && port",
     ),
     (
         "twins: doctor misses a withdrawn endpoint", STALE,
@@ -514,8 +515,15 @@ MUTANTS = [
         "if !MUTANT, !ready.isEmpty,",
     ),
     (
-        "twins: nodes have no local Pods for outside clients", BORROWED,
-        "local: isProxied && !hasDoor && !far.isEmpty ? near : []",
-        "local: isProxied && !hasDoor && !far.isEmpty && !MUTANT ? near : []",
+        "twins: nodes have no local Pods for outside clients",
+        "Sources/kubernetes/Operator/Routes/Diversion.swift",
+        "local: readers == .proxy && !far.isEmpty",
+        "local: readers == .proxy && !far.isEmpty && !MUTANT",
+    ),
+    (
+        "twins: a plan outlasts a fact that it has read",
+        "Sources/kubernetes/Operator/Services/ServiceInputs.swift",
+        "with: new) != new {",
+        "with: new) != new, !MUTANT {",
     ),
 ]

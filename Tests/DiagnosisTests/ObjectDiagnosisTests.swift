@@ -1,10 +1,10 @@
 import Base
 import Kubernetes
-import Operator
 import Slices
 import Testing
 
 @testable import Diagnosis
+@testable import Operator
 
 @Suite struct ObjectDiagnosisTests {
   private var world = ClusterWorld()
@@ -33,7 +33,9 @@ import Testing
     local.slices["blue"] = .init(lastChange: "", validity: (true, ""), membership: (true, ""))
     local.reachability["blue"] = Reachability(local: "a", reachable: ["b"])
     (local.services, local.findings) = (ClusterServices(world.objects), findings(reasons))
-    local.services?.decision = { _ in NameDecision() }
+    local.services?.routes = { _ in
+      ServiceRoutes(slice: "blue", ordinary: OrdinaryRoutes(delivery: .diverted))
+    }
     return Explanation(name: name, in: local).steps
   }
 

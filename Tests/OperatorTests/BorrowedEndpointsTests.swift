@@ -1,5 +1,6 @@
 import Base
 import Kubernetes
+import NodeObjects
 import Slices
 import Testing
 
@@ -23,7 +24,7 @@ import Testing
   }
 
   private var diversions: [Diversion] {
-    (world.planners["a"]?.diversions[Self.web] ?? []).filter { !$0.isHandover }
+    (world.planners["a"]?.routes[Self.web]?.diversions ?? []).filter { !$0.isHandover }
   }
 
   private var listed: Int { world.borrowedSlices("web").flatMap(\.endpoints).count }
@@ -82,7 +83,7 @@ import Testing
     world.endpoints("web", in: "a", [])
     world.settleAndRestart()
     #expect(world.borrowed("web") == ["b", "b"])
-    #expect(world.planners["a"]?.diversions[Self.web]?.map(\.isHandover) == [true])
+    #expect(world.planners["a"]?.routes[Self.web]?.diversions.map(\.isHandover) == [true])
     #expect(try world.notes("web")["OutsideClientsUnserved"] == nil)
   }
 
@@ -96,6 +97,35 @@ import Testing
     #expect(listed == 0)
     try terminate()
     #expect(world.borrowed("web") == ["b", "b"])
+  }
+
+  @Test mutating func aChangeOfCiliumsConfigurationAloneReplansTheService() throws {
+    world.set(.traffic, to: ["frontDoor": true])
+    try world.edit("web") { $0["metadata"]?["annotations"] = [ObjectNames.frontDoor: "true"] }
+    world.export("other", in: "b")
+    world.service("unrelated", in: "a")
+    for mode in ["false", "true", "false"] {
+      world.settle()
+      let data: JSON = ["kube-proxy-replacement": .string(mode)]
+      world.put(.configMaps, "kube-system", "cilium-config", ["data": data], in: "a")
+      _ = world.pass("a")
+      let planner = try #require(world.planners["a"])
+      #expect(planner.routes[Self.web]?.ordinary?.hasOpenDoor == (mode == "false"))
+      #expect((planner.routes[Self.web]?.door?.isOpen == true) == (mode == "false"))
+    }
+    #expect(world.planners["a"]?.planned.map(\.name).sorted() == ["other", "web"])
+  }
+
+  @Test mutating func aWarningOnAServiceWithoutAnImportFollowsTheSlice() throws {
+    world.service("lone", in: "a")
+    world.service("unrelated", in: "a")
+    try world.annotate("lone", span: "true")
+    world.settle()
+    world.set(.dns, to: ["ordinaryNames": false])
+    _ = world.pass("a")
+    let statements = world.planners["a"]?.statements[ServiceName(namespace: "shop", name: "lone")]
+    #expect(statements?.map(\.reason) == ["NotSpanning"])
+    #expect(world.planners["a"]?.planned.map(\.name).sorted() == ["lone", "web"])
   }
 
   @Test mutating func withTheAnnotationNodesKeepOtherPodsOnATerminatingPod() throws {

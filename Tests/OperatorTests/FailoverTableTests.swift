@@ -10,6 +10,19 @@ import Testing
 
 /// The entries with which nodes act by themselves, and the limits of those.
 @Suite struct FailoverTableTests {
+  private func fallbacks(
+    _ exports: [ServiceExport], _ slice: SliceView, reachable: Set<String>, isDiverted: Bool = false
+  ) throws -> [NodeFallback] {
+    let service = try #require(ServiceImport(merging: exports))
+    var inputs = ServiceInputs(ServiceIndex())
+    inputs.follow([slice.name: Reachability(local: "a", reachable: reachable)], ClustersetView())
+    let reader = ServiceReader(
+      service.service, .init(cluster: "a", consent: .all), inputs, ClusterObjects(),
+      ClustersetView(), now: WallTime(milliseconds: 0))
+    return RoutePlanner(service, in: slice, reader, own: []).routes(borrower: nil).failovers
+      .compactMap { $0.fallback(isDiverted: isDiverted) }
+  }
+
   private func tiers(order: [TrafficPolicy.Place], reachable: Set<String> = ["b", "c"]) throws
     -> [String]
   {
@@ -22,10 +35,7 @@ import Testing
     }
     var slice = SliceView(name: "blue")
     slice.traffic.policies = [TrafficPolicy(services: ["*"], order: order)]
-    let fallbacks = FallbackOrder(
-      service: try #require(ServiceImport(merging: exports)), slice: slice,
-      reachability: Reachability(local: "a", reachable: reachable)
-    ).fallbacks
+    let fallbacks = try fallbacks(exports, slice, reachable: reachable)
     return fallbacks.flatMap(\.tiers).map { $0.map { names[Int($0.address.bytes[3])] }.joined() }
   }
 
@@ -50,10 +60,8 @@ import Testing
       var slice = SliceView(name: "blue")
       export.answeredPorts = [80]
       change(&export, &slice)
-      return FallbackOrder(
-        service: try #require(ServiceImport(merging: [export])), slice: slice,
-        reachability: Reachability(local: "a", reachable: ["b"]), isDiverted: isDiverted
-      ).fallbacks.map(\.isProbed)
+      return try fallbacks([export], slice, reachable: ["b"], isDiverted: isDiverted).map(
+        \.isProbed)
     }
     #expect(try probed { _, _ in } == [true])
     #expect(try probed(isDiverted: false) { _, _ in } == [])

@@ -25,7 +25,7 @@ import Testing
   }
 
   private var door: String {
-    world.planners["a"]?.doors[Self.web].map {
+    world.planners["a"]?.routes[Self.web]?.door.map {
       "\($0.isOpen ? "open" : "closed") \($0.targets.count)"
     }
       ?? "none"
@@ -79,7 +79,7 @@ import Testing
 
   @Test mutating func olderNodesKeepTheDoorClosed() throws {
     try annotate()
-    world.planners["a"]?.hasCurrentNodes = false
+    world.planners["a"]?.inputs.set(\.allAgentsReadTables, to: false)
     world.settle()
     #expect(door == "none")
   }
@@ -92,12 +92,12 @@ import Testing
   }
 
   @Test mutating func aDepartureMakesTheOtherClusterReadyOnlyBehindADoor() throws {
-    world.planners["a"]?.departing = [Self.web]
+    world.planners["a"]?.inputs.set(\.departing, to: [Self.web: true])
     world.settle()
     #expect(world.borrowed("web") == [])
     try annotate()
     #expect(world.borrowed("web") == ["b", "b"])
-    world.planners["a"]?.departing = []
+    world.planners["a"]?.inputs.set(\.departing, to: [:])
     world.settle()
     #expect(world.borrowed("web") == [])
   }

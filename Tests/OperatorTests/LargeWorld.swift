@@ -36,7 +36,7 @@ struct LargeWorld {
   init(nodes: Int, exports: Int, fillsNodeCopies: Bool = false) throws {
     self.nodes = nodes
     world = try NodeWorld()
-    world.peer = OperatorPeer("a", fillsNodeCopies: fillsNodeCopies)
+    world.peer = OperatorPeer("a", fillsNodeCopies: fillsNodeCopies, checksPlans: false)
     world.put(.namespaces, "", "shop", labels: [ObjectNames.slice: "bench"])
     for node in 0..<nodes { world.node("node\(node)", "192.168.\(node / 250).\(node % 250 + 1)") }
     world.gateway(0, "10.99.0.1")

@@ -31,14 +31,11 @@ struct MCSWorld {
   private var clock: UInt64 = 1
   /// Requests of the last `settle`, by cluster.
   var actions: [String: [ObjectDiffer.Action]] = [:]
-  /// True if passes follow the `planners` alone, because `ImportPlanner` does not plan ordinary names.
-  private let hasOrdinaryNames: Bool
 
   init(
     _ clusters: [String] = ["a", "b"], namespaces: [String] = ["shop"],
     overlay: SliceOverlay = .service, dns: SliceDNS = .init()
   ) throws {
-    hasOrdinaryNames = dns.ordinaryNames
     for (index, cluster) in clusters.enumerated() {
       apply([
         RegisterWrite(path: "cluster/\(cluster)", value: ClusterAdmission().value),
@@ -172,9 +169,10 @@ struct MCSWorld {
   /// One pass of one cluster's peer.
   mutating func pass(_ cluster: String) -> [ObjectDiffer.Action] {
     guard let observed = objects[cluster] else { return [] }
-    let reader = ExportReader(observed, view: view, cluster: cluster, consent: consent)
+    var reader = ServicePlanner(.init(cluster: cluster, consent: consent))
+    reader.observe(.all, in: observed, view, nil, now: now)
     let exports = ServiceExportReconciler.plan(
-      view, cluster: cluster, local: reader.services,
+      view, cluster: cluster, local: reader.readExports(observed, view).services,
       allocators: &allocators[cluster, default: [:]])
     apply(
       ServiceExportReconciler.writes(
@@ -182,18 +180,7 @@ struct MCSWorld {
         now: now))
     let reachability = Reachability(
       local: cluster, reachable: reachable[cluster] ?? [], drained: drained)
-    let incremental = check(cluster, reachability)
-    guard !hasOrdinaryNames else { return incremental }
-    let planner = ImportPlanner(
-      view, observed,
-      .init(
-        cluster: cluster, consent: consent, reachability: ["blue": reachability],
-        local: reader.services, now: now))
-    let statuses = ExportStatus.desired(
-      reader.findings, view, observed, cluster: cluster, now: now)
-    return ObjectDiffer.actions(
-      planner.desired + statuses, observed: observed,
-      managed: ImportPlanner.managed(imports: .serviceImports))
+    return check(cluster, reachability)
   }
 
   /// The peer of a cluster begins again, knowing nothing.
@@ -234,24 +221,10 @@ struct MCSWorld {
     #expect(allotted == allocators[cluster])
     // The full pass planned on the view before its own writes.
     let complete = self.view
-    planner.hasKubeProxy = hasKubeProxy
+    planner.inputs.set(\.hasKubeProxy, to: hasKubeProxy)
     let found = planner.plan(
       observed, view, reachability: ["blue": reachability], refusals: [:], now: now)
-    if !hasOrdinaryNames {
-      let full = ObjectDiffer.actions(
-        ImportPlanner(
-          complete, observed,
-          .init(
-            cluster: cluster, consent: consent, reachability: ["blue": reachability],
-            local: planner.local, now: now)
-        ).desired
-          + ExportStatus.desired(
-            ExportReader(observed, view: complete, cluster: cluster, consent: consent).findings,
-            complete, observed, cluster: cluster, now: now),
-        observed: observed, managed: ImportPlanner.managed(imports: .serviceImports))
-      #expect(Set(found.map(Self.timeless)) == Set(full.map(Self.timeless)), "\(cluster)")
-      #expect(found.count == full.count)
-    }
+    #expect(planner.outdatedPlans(observed, exported: view, view, now: now) == [], "\(cluster)")
     #expect(
       planner.addresses.mapValues { $0.filter { !$0.value.isEmpty } }["blue"] ?? [:]
         == addresses(complete, observed, planner.namespaces))
@@ -277,17 +250,6 @@ struct MCSWorld {
       out[service.service] = list.compactMap { $0.string.flatMap { IPAddress($0) } }
     }
     return out
-  }
-
-  private static func timeless(_ action: ObjectDiffer.Action) -> String {
-    var json = action.request.body.flatMap { try? JSON(parsing: $0) } ?? .null
-    let conditions = json.at("status", "conditions")?.array?.map { condition in
-      var out = condition
-      out["lastTransitionTime"] = nil
-      return out
-    }
-    if let conditions { json["status"]?["conditions"] = .array(conditions) }
-    return "\(action.id) \(action.kind) \(action.resourceVersion) \(json)"
   }
 
   /// Carries requests out as a server does that has no rules.

@@ -6,6 +6,15 @@ import Testing
 @testable import Operator
 
 extension NodeDiversions {
+  fileprivate mutating func set(
+    _ all: [ServiceName: [Diversion]], remoteOnly: [Diversion] = [], now: Instant
+  ) {
+    let routes = all.mapValues {
+      ServiceRoutes(slice: "blue", diversions: $0, remoteOnlyDiversions: remoteOnly)
+    }
+    _ = update(.all, routes, now: now)
+  }
+
   fileprivate func json(of slice: String, on node: String) -> JSON? {
     let all = copies(of: slice, for: node)
     return all.isEmpty ? nil : .array(all.map(\.json))
@@ -25,7 +34,7 @@ struct NodeDiversionsTests {
       return (ServiceName(namespace: "shop", name: "web\(number)"), [diversion])
     }
     var out = NodeDiversions()
-    _ = out.update(.all, Dictionary(uniqueKeysWithValues: pairs), now: .zero)
+    out.set(Dictionary(uniqueKeysWithValues: pairs), now: .zero)
     return out
   }
 
@@ -45,8 +54,8 @@ struct NodeDiversionsTests {
       let diversion = Diversion(
         slice: "blue", address: IPAddress(v4: 1), transport: .tcp, port: 80, permille: 1000,
         targets: [IPEndpoint(IPAddress(v4: 2), port: 80)], isHandover: isHandover)
-      _ = all.update(
-        .all, [ServiceName(namespace: "shop", name: "web"): [diversion]],
+      all.set(
+        [ServiceName(namespace: "shop", name: "web"): [diversion]],
         now: .zero + .seconds(seconds))
       return all.json(of: "blue", on: "node0") != nil
     }
@@ -66,20 +75,20 @@ struct NodeDiversionsTests {
         slice: "blue", address: IPAddress(v4: 1), transport: .tcp, port: 80, permille: permille,
         targets: [IPEndpoint(IPAddress(v4: target), port: 80)])
     }
-    func targets(at seconds: Int, _ wanted: [Diversion], standbys: [Diversion]) -> [UInt32] {
-      _ = all.update(
-        .all, [web: wanted], standbys: [web: standbys], now: .zero + .seconds(seconds))
+    func targets(at seconds: Int, _ wanted: [Diversion], remoteOnly: [Diversion]) -> [UInt32] {
+      all.set(
+        [web: wanted], remoteOnly: remoteOnly, now: .zero + .seconds(seconds))
       return all.all(of: web, in: "blue").flatMap(\.targets).map { UInt32($0.address.bytes[3]) }
     }
     // The last Pod terminates, and a new one gets ready. The other cluster replaces its Pod meanwhile.
-    #expect(targets(at: 0, [diversion(to: 2)], standbys: []) == [2])
-    #expect(targets(at: 10, [], standbys: [diversion(to: 2)]) == [2])
-    #expect(targets(at: 11, [], standbys: [diversion(to: 3)]) == [3])
+    #expect(targets(at: 0, [diversion(to: 2)], remoteOnly: []) == [2])
+    #expect(targets(at: 10, [], remoteOnly: [diversion(to: 2)]) == [2])
+    #expect(targets(at: 11, [], remoteOnly: [diversion(to: 3)]) == [3])
     #expect(all.deadline == Instant.zero + .seconds(12))
-    #expect(targets(at: 12, [], standbys: [diversion(to: 3)]) == [])
+    #expect(targets(at: 12, [], remoteOnly: [diversion(to: 3)]) == [])
     // The end of a drain needs no time, because kube-proxy has had the Pods all along.
-    #expect(targets(at: 20, [diversion(to: 3)], standbys: [diversion(to: 3)]) == [3])
-    #expect(targets(at: 21, [], standbys: [diversion(to: 3)]) == [])
+    #expect(targets(at: 20, [diversion(to: 3)], remoteOnly: [diversion(to: 3)]) == [3])
+    #expect(targets(at: 21, [], remoteOnly: [diversion(to: 3)]) == [])
   }
 
   @Test func targetsWithoutAShareAreLeftOut() throws {

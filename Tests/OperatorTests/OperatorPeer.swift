@@ -6,6 +6,7 @@ import Operator
 import Peer
 import Replication
 import Slices
+import Testing
 import Tunnel
 
 /// The `Controller` and the `Operator` of one peer, connected as the daemon connects them.
@@ -43,7 +44,7 @@ struct OperatorPeer {
   init(
     _ cluster: String, gateways: Int = 0, codec: GatewayCodec = .none,
     allocators: [String: AddressAllocator] = [:], usesGatewayPath: Bool = false,
-    fillsNodeCopies: Bool = false
+    fillsNodeCopies: Bool = false, checksPlans: Bool = true
   ) {
     self.allocators = allocators
     controller = Controller(.init(cluster: cluster, zones: ["slice.local"]), allocators: allocators)
@@ -55,6 +56,7 @@ struct OperatorPeer {
         listen: IPEndpoint(IPAddress(v4: 0), port: 7900)), consent: .all, node: Self.node(0))
     configuration.dataPath = usesGatewayPath ? .gateways : .nodes
     configuration.fillsNodeCopies = fillsNodeCopies
+    configuration.checksPlans = checksPlans
     core = Operator(configuration, codec: codec)
   }
 
@@ -108,6 +110,7 @@ struct OperatorPeer {
   {
     var effects: [Operator.Effect] = []
     core.handle(input, now: now, effects: &effects)
+    #expect(core.outdatedPlans == [])
     var answers: [Controller.Input] = []
     for effect in effects {
       switch effect {

@@ -41,11 +41,11 @@ import Testing
     world.settleAndRestart()
   }
 
-  private var diversions: [Diversion] { world.planners["a"]?.diversions[Self.web] ?? [] }
+  private var diversions: [Diversion] { world.planners["a"]?.routes[Self.web]?.diversions ?? [] }
 
   @Test mutating func onlyConnectionsThatWouldWorkWaitForKubeProxyInAnotherCluster() {
     func standbys(_ world: MCSWorld) -> [TransportProtocol] {
-      (world.planners["a"]?.standbys[Self.web] ?? []).map(\.transport)
+      (world.planners["a"]?.routes[Self.web]?.remoteOnlyDiversions ?? []).map(\.transport)
     }
     export(ports: Self.both)
     #expect(standbys(world) == [.tcp])
@@ -111,11 +111,14 @@ import Testing
     weigh(a: 50, b: 50)
     #expect(diversions.map(\.permille) == [500])
     var nodes = NodeDiversions()
-    _ = nodes.update(.all, [Self.web: diversions], now: .zero)
+    _ = nodes.update(
+      .all, [Self.web: ServiceRoutes(slice: "blue", diversions: diversions)], now: .zero)
     scale("a", to: 0)
     // A node with copies has only the handover.
     for (seconds, copies) in [(0, 1), (9, 1), (10, 0), (11, 0)] {
-      _ = nodes.update(.all, [Self.web: diversions], now: Instant.zero + .seconds(seconds))
+      _ = nodes.update(
+        .all, [Self.web: ServiceRoutes(slice: "blue", diversions: diversions)],
+        now: Instant.zero + .seconds(seconds))
       #expect(nodes.all(of: Self.web, in: "blue").map(\.permille) == [1000])
       #expect(nodes.copies(of: "blue", for: "old").count == copies)
     }

@@ -23,7 +23,7 @@ import Testing
       .traffic, to: ["policies": [["services": ["shop/web"], "weights": ["a": 50, "b": 50]]]])
   }
 
-  private var diversions: [Diversion] { world.planners["a"]?.diversions.values.first ?? [] }
+  private var diversions: [Diversion] { world.planners["a"]?.routes.values.first?.diversions ?? [] }
   private var proxied: [K8s.EndpointSlice] {
     world.borrowedSlices("web").filter { !$0.isHiddenFromProxy }
   }

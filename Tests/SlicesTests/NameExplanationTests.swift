@@ -1,10 +1,11 @@
 import Base
 import Diagnosis
-import Operator
 import Replication
 import Slices
 import Testing
 import Tunnel
+
+@testable import Operator
 
 /// Cluster `a` asks for the service `shop/db` of cluster `b`.
 @Suite struct NameExplanationTests {
@@ -84,12 +85,13 @@ import Tunnel
   /// A Kubernetes cluster with these objects for every service.
   private func cluster(
     _ holder: ClusterServices.Holder = .missing, isImported: Bool = true, isExcluded: Bool = false,
-    decision: NameDecision? = NameDecision()
+    ordinary: OrdinaryRoutes? = .init(delivery: .diverted)
   ) -> (inout ClusterCondition) -> Void {
     let entry = ClusterServices.Entry(holder, isImported: isImported, isExcluded: isExcluded)
     return {
       $0.services = ClusterServices(domain: "corp") { _ in entry }
-      $0.services?.decision = { _ in decision }
+      let routes = ServiceRoutes(slice: "blue", ordinary: ordinary)
+      $0.services?.routes = { _ in routes }
     }
   }
 
@@ -109,10 +111,10 @@ import Tunnel
     #expect(reason(cluster(.own(isExported: false, span: "true"))) == "")
     // The operator has the last word, whatever the Service asks for.
     let asking = ClusterServices.Holder.own(isExported: true, span: "true")
-    #expect(reason(cluster(asking, decision: nil)).contains("has only this cluster's endpoints"))
-    var decision = NameDecision()
-    decision.isNodeLocal = true
-    #expect(reason(cluster(asking, decision: decision)).hasSuffix("internalTrafficPolicy: Local"))
+    #expect(reason(cluster(asking, ordinary: nil)).contains("has only this cluster's endpoints"))
+    #expect(
+      reason(cluster(asking, ordinary: .init(delivery: .nodeLocal))).hasSuffix(
+        "internalTrafficPolicy: Local"))
     #expect(
       reason(cluster(.own(isExported: false, span: nil))).hasSuffix("because it is not exported"))
     #expect(reason(cluster(.own(isExported: true, span: "false"))).hasSuffix(#"says "false""#))

@@ -41,14 +41,15 @@ final class OperatorProcess: SimulatedPlatform {
     queueTimer = SimulatedTimer(process)
     lease = SimulatedLease(process, server: server, site: site)
     let genesis = process.machine.configuration.genesis
-    core = Operator(
-      .init(
-        cluster: .init(cluster: site.name, clusterSet: genesis.name, namespace: Self.namespace),
-        gateways: .init(
-          replicas: 2, workloads: .init(namespace: Self.namespace),
-          tunnels: .init(cluster: site.name, clusterSet: genesis.id),
-          listen: IPEndpoint(IPAddress(v4: 0), port: 7_900)), consent: .labelled,
-        node: process.machine.id), codec: site.tunnels.codec)
+    var configuration = Operator.Configuration(
+      cluster: .init(cluster: site.name, clusterSet: genesis.name, namespace: Self.namespace),
+      gateways: .init(
+        replicas: 2, workloads: .init(namespace: Self.namespace),
+        tunnels: .init(cluster: site.name, clusterSet: genesis.id),
+        listen: IPEndpoint(IPAddress(v4: 0), port: 7_900)), consent: .labelled,
+      node: process.machine.id)
+    configuration.checksPlans = true
+    core = Operator(configuration, codec: site.tunnels.codec)
     lease.onChange = { [unowned self] in passes.wake() }
     startWatches(Operator.watches(in: Self.namespace) + [WatchConfiguration(.secrets)])
   }
@@ -86,7 +87,15 @@ final class OperatorProcess: SimulatedPlatform {
   }
 
   func observe(_ observation: Observation) -> [Controller.Input] { handle(.observe(observation)) }
-  func configure(_ plan: ClusterPlan) -> [Controller.Input] { handle(.configure(plan)) }
+
+  func configure(_ plan: ClusterPlan) -> [Controller.Input] {
+    let answers = handle(.configure(plan))
+    if let service = core.outdatedPlans.first {
+      site.violate("38: a peer of \(site.name) keeps an outdated plan of \(service)")
+    }
+    return answers
+  }
+
   func recall() -> [Controller.Input] { handle(.recall) }
 
   func setLeaderCandidate(_ isCandidate: Bool) { lease.handle(isCandidate ? .start : .release) }

@@ -9,6 +9,8 @@ final class Site {
   unowned let simulation: Simulation
   let tunnels: Tunnels
   var rng: SeededGenerator
+  /// Reports the violation of an invariant that a component checks by itself.
+  var violate: (String) -> Void = { preconditionFailure($0) }
   private let events: EventLog
 
   init(

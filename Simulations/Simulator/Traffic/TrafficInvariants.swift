@@ -33,6 +33,7 @@ final class TrafficInvariants: Observer {
     let index = rehearsal.cluster(of: machine)
     let cluster = rehearsal.clusters[index]
     inForce[machine] = nil
+    cluster.site.violate = { [unowned self] in violate($0) }
     cluster.start(SimulatedProcess(machine, simulation))
     cluster.passes(of: machine)?.inspect = { [unowned self] effect in
       guard case .serveNames(let table) = effect else { return }

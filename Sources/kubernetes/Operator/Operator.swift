@@ -22,6 +22,9 @@ public struct Operator: Sendable {
   public private(set) var objects: ClusterObjects?
   public private(set) var gatewayHealth = GatewayHealth()
 
+  /// With `Configuration.checksPlans`, the services that the last pass should have planned again.
+  public private(set) var outdatedPlans: [ServiceName] = []
+
   /// The objects that changed since the last plan.
   private var changed = Changes<ObjectID>.all
   /// True if the view changed while the objects were not known.
@@ -98,8 +101,8 @@ public struct Operator: Sendable {
     nodes.pods.caller(at: address, named: name, time: time)
   }
 
-  /// The last decisions for the Services that get endpoints of other clusters under their ordinary names.
-  public var nameDecisions: [ServiceName: NameDecision] { services.nameDecisions }
+  /// The routes of the imported services, as of the last pass.
+  public var routes: [ServiceName: ServiceRoutes] { services.routes }
 
   /// Handles one input. The operator has no timer: it names its deadlines in the report to the controller.
   public mutating func handle(_ input: Input, now: Now, effects: inout [Effect]) {
@@ -273,18 +276,24 @@ public struct Operator: Sendable {
     let facts = StartGuard.Facts(
       doubt: plan.doubt, outdated: inheritance.outdated, objects: objects,
       consent: configuration.consent)
-    services.invalidate(plan.changedImports)
+    services.inputs.stale.formUnion(plan.changedImports)
     let home = objects[ObjectID(.namespaces, ObjectKey(name: services.configuration.home))]
-    services.hasCurrentNodes =
+    let readTables =
       !nodes.hasOlderAgents && objects.isServed(.nodeTables)
       && home?.annotations[ObjectNames.nodeCopies] == nil
-    services.hasKubeProxy = nodes.hasKubeProxy
+    services.inputs.set(\.allAgentsReadTables, to: readTables)
+    services.inputs.set(\.hasKubeProxy, to: nodes.hasKubeProxy)
     spreads.giveNotice(
       of: plan.scaleOrders, objects, mayWrite: leadership.mayWrite, now: now.instant)
-    services.departing = spreads.departures.services(now: now.instant)
+    let departing = spreads.departures.services(now: now.instant)
+    services.inputs.set(\.departing, to: departing.reduce(into: [:]) { $0[$1] = true })
     let imports = services.plan(
       objects, plan.viewOfClients, reachability: plan.reachability,
       refusals: plan.refusals.compactMapValues(\.first?.reason), now: now.wall)
+    if configuration.checksPlans {
+      outdatedPlans = services.outdatedPlans(
+        objects, exported: plan.view, plan.viewOfClients, now: now.wall)
+    }
     spreads.departures.confirm(now: now.instant) { [services] in
       !services.changedEndpointSlices(of: [$0]).isEmpty
     }

@@ -14,6 +14,8 @@ extension Operator {
     public var dataPath = DataPath.nodes
     /// True if every NodeNetwork gets copies of what the NodeTables have for it.
     public var fillsNodeCopies = false
+    /// True if each pass compares the kept plans of services with new ones. It is for tests and the simulator.
+    public var checksPlans = false
 
     public init(
       cluster: ClusterPlanner.Configuration, gateways: Gateways, consent: ExportReader.Consent,

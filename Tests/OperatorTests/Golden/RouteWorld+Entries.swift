@@ -27,7 +27,8 @@ extension RouteWorld {
         }
       }
     }
-    for (service, decision) in world.peer.core.nameDecisions {
+    for (service, routes) in world.peer.core.routes {
+      guard let decision = routes.ordinary else { continue }
       out["\(service.name): explain"] = [
         (decision.selection?.summary ?? []).joined(separator: "; ")
           + (decision.isNodeLocal ? "node-local" : "") + (decision.hasOpenDoor ? "; open door" : "")

@@ -1,4 +1,3 @@
-internal import Operator
 internal import Slices
 
 /// The connections of the last minute from one cluster to a service in another, by outcome.
@@ -26,11 +25,8 @@ extension ClusterCondition {
       guard words.count == 3, let slice = view.slices[words[0]],
         let service = slice.service(ServiceName(namespace: words[1], name: words[2]))
       else { return calls }
-      let choices = [
-        services?.decision(service.service)?.selection,
-        EndpointSelection(service, in: slice, reachability: reachability(in: slice)),
-      ]
-      let share = choices.lazy.compactMap { $0?.shares.first { $0.cluster == calls.to } }.first
+      let choices = [true, false].map { selection(of: service, in: slice, isOrdinary: $0) }
+      let share = choices.flatMap(\.shares).first { $0.cluster == calls.to }
       var out = calls
       out.reason = share?.reason ?? "not chosen now: an earlier choice, or called by address"
       return out

@@ -1,3 +1,4 @@
+internal import Operator
 public import Slices
 public import Tunnel
 
@@ -76,5 +77,16 @@ public struct ClusterCondition: Sendable {
   /// Returns the clusters that can be reached in a slice; none before the controller's first pass.
   func reachability(in slice: SliceView) -> Reachability {
     reachability[slice.name] ?? Reachability(local: cluster)
+  }
+
+  /// Returns the endpoints that serve a name of a service: those of the operator's routes, or else those that DNS answers with.
+  ///
+  /// - Parameter isOrdinary: true for the name of the cluster's own Service, which has its own ports and Pods.
+  func selection(of service: ServiceImport, in slice: SliceView, isOrdinary: Bool = false)
+    -> EndpointSelection
+  {
+    let routes = services?.routes(service.service).flatMap { $0.slice == slice.name ? $0 : nil }
+    return (isOrdinary ? routes?.ordinary?.selection : nil) ?? routes?.overall
+      ?? EndpointSelection(service, in: slice, reachability: reachability(in: slice))
   }
 }

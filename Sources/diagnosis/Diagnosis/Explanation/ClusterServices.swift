@@ -43,8 +43,8 @@ public struct ClusterServices: Sendable {
   /// Returns the tool that deploys a namespace.
   private(set) var tool: @Sendable (String) -> GitOpsTool? = { _ in nil }
 
-  /// Returns the operator's decision; `nil` for a Service that gets no endpoints of other clusters.
-  public var decision: @Sendable (ServiceName) -> NameDecision? = { _ in nil }
+  /// Returns the operator's routes; `nil` for a service that the cluster does not import.
+  public var routes: @Sendable (ServiceName) -> ServiceRoutes? = { _ in nil }
   /// Returns the NetworkPolicies that are sure to shut a Service's Pods off from a range.
   private(set) var closedPolicies: @Sendable (ServiceName, IPPrefix) -> [String] = { _, _ in [] }
 

@@ -229,10 +229,7 @@ extension Explanation {
       return explain(copy: export, of: imported, in: slice, local)
     }
     explainNamespace(of: imported, in: slice, local)
-    // A Service chooses among the exports that have its ports, and its own Pods.
-    let selection =
-      (isOrdinary ? local.services?.decision(service)?.selection : nil)
-      ?? EndpointSelection(imported, in: slice, reachability: local.reachability(in: slice))
+    let selection = local.selection(of: imported, in: slice, isOrdinary: isOrdinary)
     let works = !selection.clusters.isEmpty
     for export in imported.exports {
       explain(export, slice, local, missing: works ? .warning : .failed)

@@ -87,23 +87,23 @@ extension Explanation {
         .warning, title, "\(isLocal), because its namespace does not take part",
         fix: Self.joinAdvice(service.namespace, slice))
     case .own(isExported: true, span: nil), .own(_, span: "true"):
-      let decision = services.decision(service)
+      let routes = services.routes(service)?.ordinary
       if let found = local.warnings(about: service).first(where: \.isNotSpanning) {
         add(.warning, title, found.message, fix: "Correct that. \(other)")
-      } else if decision?.isNodeLocal == true {
+      } else if routes?.isNodeLocal == true {
         add(
           .warning, title, "\(isLocal), because it has internalTrafficPolicy: Local",
           fix: "Set it to Cluster. \(other)")
-      } else if decision == nil {
+      } else if routes == nil {
         add(.warning, title, "\(isLocal), by the peer's last plan", fix: "")
-      } else if decision?.selection == nil {
+      } else if routes?.selection == nil {
         add(
           .passed, title, "the Service \(service) gets the endpoints of any cluster that exports it"
         )
       } else {
         add(.passed, title, "the Service \(service) also gets the endpoints of other clusters")
       }
-      if decision?.hasOpenDoor == true {
+      if routes?.hasOpenDoor == true {
         add(.passed, "clients outside of the slice reach other clusters", "its front door is open")
       }
     case .own(_, let span?):

@@ -39,7 +39,6 @@ public struct ResolvedService: Sendable {
           ServiceName(namespace: labels[labels.count - 1], name: labels[labels.count - 2]))
       }
       guard let service = candidates.compactMap(slice.service).first else { continue }
-      let reachability = local.reachability(in: slice)
       (self.slice, self.service) = (slice, service)
       isStandard = zones.contains {
         name == "\(service.service.name).\(service.service.namespace).svc.\($0)"
@@ -50,9 +49,7 @@ public struct ResolvedService: Sendable {
         }
       }
       copy = service.clusters.first { cluster in parents.contains { name == cluster + $0 } }
-      clusters =
-        copy.map { [$0] }
-        ?? EndpointSelection(service, in: slice, reachability: reachability).clusters
+      clusters = copy.map { [$0] } ?? local.selection(of: service, in: slice).clusters
       return
     }
     return nil

@@ -37,27 +37,19 @@ public enum ObjectDiffer {
   public static func actions(
     _ desired: [DesiredObject], observed: ClusterObjects, managed: [ResourceType]
   ) -> [Action] {
-    var actions: [Action] = []
-    var wanted: Set<ObjectID> = []
-    for object in desired {
-      wanted.insert(object.id)
-      // What the store does not hold for lack of room may be there as wanted: leave it.
-      guard observed.isComplete(object.id.type) || observed[object.id] != nil else { continue }
-      actions += self.actions(object, observed)
+    let made = managed.filter(observed.isServed).flatMap { type in
+      (observed[type]?.keys ?? []).map { ObjectID(type, $0) }
     }
-    for type in managed where observed.isServed(type) {
-      for object in observed.all(type) where !wanted.contains(ObjectID(type, object.key)) {
-        actions += deletion(of: object, type)
-      }
-    }
-    return actions
+    return actions(desired, observed: observed, made: made, mayDelete: true)
   }
 
   /// The same of a part: `made` is all that was made for it.
   public static func actions(
-    _ desired: [DesiredObject], observed: ClusterObjects, made: [ObjectID], mayDelete: Bool
+    _ desired: [DesiredObject], observed: some ObjectSource, made: [ObjectID], mayDelete: Bool
   ) -> [Action] {
-    var actions = actions(desired, observed: observed, managed: [])
+    // What the store does not hold for lack of room may be there as wanted: leave it.
+    var actions = desired.filter { observed.isComplete($0.id.type) || observed[$0.id] != nil }
+      .flatMap { self.actions($0, observed) }
     guard mayDelete else { return actions }
     let wanted = Set(desired.map(\.id))
     for id in made where !wanted.contains(id) {
@@ -90,7 +82,7 @@ public enum ObjectDiffer {
       || labels[ObjectNames.standIn] != nil || object.annotations[ObjectNames.applied] != nil
   }
 
-  private static func actions(_ desired: DesiredObject, _ observed: ClusterObjects) -> [Action] {
+  private static func actions(_ desired: DesiredObject, _ observed: some ObjectSource) -> [Action] {
     let id = desired.id
     let have = observed[id]
     // It is created again once it is gone.

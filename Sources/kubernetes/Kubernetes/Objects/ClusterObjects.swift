@@ -1,8 +1,16 @@
+/// Looks up single objects of a cluster.
+public protocol ObjectSource {
+  subscript(id: ObjectID) -> KubernetesObject? { get }
+  func isServed(_ type: ResourceType) -> Bool
+  /// Whether absence of an object of this type means that it does not exist.
+  func isComplete(_ type: ResourceType) -> Bool
+}
+
 /// The watched objects of this cluster's API server, by type.
-public struct ClusterObjects: Sendable {
+public struct ClusterObjects: ObjectSource, Sendable {
   private var stores: [ResourceType: ObjectStore] = [:]
   /// Types that are not served.
-  private var unserved: Set<ResourceType> = []
+  public private(set) var unserved: Set<ResourceType> = []
 
   public init() {}
 
@@ -25,7 +33,6 @@ public struct ClusterObjects: Sendable {
     if isServed { unserved.remove(type) } else { unserved.insert(type) }
   }
 
-  /// Whether absence of an object of this type means that it does not exist.
   public func isComplete(_ type: ResourceType) -> Bool {
     stores[type].map { !$0.isTruncated } ?? false
   }

@@ -27,12 +27,14 @@ extension ObjectView {
   public var isTerminating: Bool { object.isTerminating }
 }
 
-extension ClusterObjects {
+extension ObjectSource {
   /// Returns the view of one object; `nil` if the object is not known.
   public func get<View: ObjectView>(_: View.Type, _ key: ObjectKey) -> View? {
     self[ObjectID(View.resource, key)].map(View.init)
   }
+}
 
+extension ClusterObjects {
   /// Returns the views of all objects of a type, ascending by key.
   public func list<View: ObjectView>(_: View.Type) -> [View] {
     all(View.resource).map(View.init)

@@ -75,15 +75,15 @@ struct AgentPath: PathPlanner {
     out.formUnion(
       .only(named.update(pass.plan, pass.placement, imports: pass.services.planned, now: pass.now)))
     let diverted = diversions.update(
-      pass.hasSliceChanges ? .all : .only(pass.services.planned), pass.services.diversions,
-      standbys: pass.services.standbys, now: pass.now)
+      pass.hasSliceChanges ? .all : .only(pass.services.planned), pass.services.routes,
+      now: pass.now)
     if !diverted.isEmpty || pass.hasOtherDestinations { out.formUnion(.only(copying)) }
 
     let home = ObjectID(.namespaces, ObjectKey(name: pass.layout.pods.namespace))
     let old = (hasTables, isLeavingTables)
     hasTables = pass.objects.isServed(.nodeTables) && pass.objects.isComplete(.nodeTables)
     isLeavingTables = pass.objects[home]?.annotations[ObjectNames.nodeCopies] != nil
-    let isClosed = hasTables && pass.services.doors.values.contains { !$0.isOpen }
+    let isClosed = hasTables && !pass.services.closedDoors.isEmpty
     if exchange(&hasClosedDoors, with: isClosed) != isClosed { out.formUnion(.only(expecting)) }
     let isNew = hasTables && !old.0
     if hasTables, tables.begin(pass, isNew: isNew, diversions, changed: diverted) { return .all }

@@ -13,6 +13,8 @@ struct GatewayImport: Hashable, Sendable {
 
     var text: String { "\(slice)/\(service)/\(transport.rawValue)/\(port)" }
 
+    func isFor(_ other: ServicePort) -> Bool { (port, transport) == (other.port, other.transport) }
+
     static func < (a: Self, b: Self) -> Bool { a.text < b.text }
   }
 

@@ -75,7 +75,7 @@ struct GatewayPath: PathPlanner {
     }
     let isDue = deadline.map { $0 <= pass.now } ?? false
     guard isDue || isTouched || !pass.services.planned.isEmpty else { return .nothing }
-    var wanted = Array(pass.services.gatewayImports.values.joined())
+    var wanted = pass.services.routes.values.flatMap(\.gatewayImports)
     // The CRDs are upgraded together, and the API server refuses a field that its schema lacks.
     for index in wanted.indices where !pass.objects.isServed(.nodeTables) {
       wanted[index].sessions = wanted[index].sessions.withoutNewFields

@@ -1,9 +1,9 @@
-public import Base
+internal import Base
 public import Kubernetes
 public import Slices
 
-/// Reads this cluster's ServiceExports as local services, the form that a standalone cluster reads from its file.
-public struct ExportReader: Sendable {
+/// Reads a ServiceExport of this cluster as a local service, the form that a standalone cluster reads from its file.
+public struct ExportReader {
   /// The rule for which namespaces take part on this cluster's side, independent of the manifest.
   public enum Consent: String, CaseIterable, Hashable, Sendable {
     /// A namespace needs the label `starling.dev/slice` with the slice's name. This is the default.
@@ -29,62 +29,18 @@ public struct ExportReader: Sendable {
   /// The size limit, in bytes, of exported labels and annotations together: they travel in one register.
   public static let propagatedLimit = 8192
 
-  public private(set) var services = LocalServices()
-  /// The findings, ascending by key.
-  public private(set) var findings: [Finding] = []
+  /// `nil` if the service has no ServiceExport.
+  private(set) var finding: Finding?
+  /// `nil` if the service exports nothing.
+  private(set) var local: LocalService?
+  private let reader: ServiceReader
 
-  /// The services whose EndpointSlices have another family than their slice. Their exported addresses come from the
-  /// Pods.
-  public private(set) var podBacked: Set<ServiceName> = []
-
-  private let objects: ClusterObjects
-  private let exports: ResourceType
-  private let consent: Consent
-  /// The slice of each namespace that takes part.
-  private let slices: [String: String]
-  private let index: ServiceIndex
-  /// The Pods that take part in no slice.
-  private let optedOut: Set<ObjectKey>
-  /// The address family of endpoints, keyed by slice.
-  private let families: [String: IPAddress.Family]
-
-  /// Reads all exports from a cluster's objects.
-  ///
-  /// - Parameter exports: ServiceExports in the version that is served.
-  public init(
-    _ objects: ClusterObjects, exports: ResourceType = .serviceExports, view: ClustersetView,
-    cluster: String, consent: Consent
-  ) {
-    let index = ServiceIndex(objects, exports: exports)
-    self.init(
-      objects, index, slices: Self.slices(objects, view, cluster, consent), consent: consent,
-      optedOut: Set(objects.list(K8s.Pod.self).filter(\.isOptedOut).map(\.key)),
-      families: Self.families(view, cluster), only: index.services)
-  }
-
-  /// Reads the exports of the given services.
-  ///
-  /// - Parameters:
-  ///   - slices: the slice of each namespace that takes part.
-  ///   - optedOut: the Pods that take part in no slice.
-  ///   - families: the address family of endpoints, keyed by slice.
-  public init(
-    _ objects: ClusterObjects, _ index: ServiceIndex, slices: [String: String], consent: Consent,
-    optedOut: Set<ObjectKey>, families: [String: IPAddress.Family],
-    only services: some Sequence<ServiceName>
-  ) {
-    self.objects = objects
-    self.exports = index.exports
-    self.consent = consent
-    self.slices = slices
-    self.index = index
-    self.optedOut = optedOut
-    self.families = families
-    for service in services.sorted() {
-      let key = ObjectKey(namespace: service.namespace, name: service.name)
-      guard let export = objects[ObjectID(exports, key)], !export.isTerminating else { continue }
-      read(K8s.ServiceExport(export))
-    }
+  init(_ reader: ServiceReader) {
+    self.reader = reader
+    guard let export = reader[ObjectID(reader.configuration.exports, reader.key)],
+      !export.isTerminating
+    else { return }
+    read(K8s.ServiceExport(export))
   }
 
   /// Returns the slice of each namespace that the view includes and that has local consent.
@@ -135,11 +91,11 @@ public struct ExportReader: Sendable {
   private mutating func read(_ export: K8s.ServiceExport) {
     let key = export.key
     func invalid(_ reason: String, _ message: String) {
-      findings.append(
-        Finding(export: key, valid: Condition("Valid", false, reason: reason, message: message)))
+      self.finding = Finding(
+        export: key, valid: Condition("Valid", false, reason: reason, message: message))
     }
     // A Service that Starling created stands for an import, and cannot be exported again.
-    let found = objects.get(K8s.Service.self, key)
+    let found = reader.get(K8s.Service.self, key)
     guard let service = found, !service.isTerminating, !service.isOurs else {
       let hint =
         found?.isOurs == true ? "; Starling's own Service of that name leads to the import" : ""
@@ -150,30 +106,29 @@ public struct ExportReader: Sendable {
     }
     var finding = Finding(
       export: key, valid: Condition("Valid", true, reason: "Valid", message: "the Service exists"))
-    finding.slice = slices[key.namespace]
+    finding.slice = reader[\.namespaces, key.namespace]
     if let slice = finding.slice {
       finding.problem = add(export, service, to: slice)
     } else {
       finding.problem = refusal(of: key.namespace)
     }
-    findings.append(finding)
+    self.finding = finding
   }
 
   private func refusal(of namespace: String) -> String {
     let named = "namespace \(namespace) takes part in no slice"
-    guard consent == .labelled else { return named }
+    guard reader.configuration.consent == .labelled else { return named }
     return "\(named): a slice has to name it, and it needs the label "
       + "\(ObjectNames.slice) with that slice's name"
   }
 
-  /// Adds the export to `services`, and returns the reason if the service cannot be exported in full.
+  /// Sets `local`, and returns the reason if the service cannot be exported in full.
   private mutating func add(
     _ export: K8s.ServiceExport, _ service: K8s.Service, to slice: String
   ) -> String? {
     let key = export.key
     guard NameRules.isLabel(key.name) else { return "\(key.name) is not a DNS label" }
-    let name = ServiceName(namespace: key.namespace, name: key.name)
-    let parts = index.endpointSlices(of: name, in: objects)
+    let parts = reader.ownEndpointSlices
     var traits = LocalService.Traits()
     traits.createdMilliseconds = max(1, export.object.createdMilliseconds)
     traits.sessionAffinity =
@@ -181,7 +136,7 @@ public struct ExportReader: Sendable {
       ?? SessionAffinity.none
     traits.internalTrafficPolicy = service.internalTrafficPolicy ?? ""
     traits.trafficDistribution = service.trafficDistribution ?? ""
-    let family = families[slice]
+    let family = reader[\.sliceFamilies, slice]
     traits.ipFamilies = family.map { [$0] } ?? Self.families(service, parts)
     traits.outside = service.outsideReach
     traits.labels = export.exportedLabels
@@ -198,16 +153,14 @@ public struct ExportReader: Sendable {
     let ports = Self.ports(service, parts)
     let isHeadless = service.isHeadless
     let endpoints = self.endpoints(parts, of: family, ports, isHeadless: isHeadless)
-    services.services.append(
-      LocalService(
-        service: name, ports: ports, endpoints: endpoints.found,
-        export: .init(
-          slice: slice, headless: isHeadless,
-          aliases: Array(aliases.prefix(ServiceExport.aliasLimit)),
-          affinity: export.annotations[ObjectNames.affinity].flatMap {
-            EndpointAffinity(rawValue: $0)
-          }, traits: traits)))
-    if endpoints.hasOtherFamily { podBacked.insert(name) }
+    local = LocalService(
+      service: reader.service, ports: ports, endpoints: endpoints.found,
+      export: .init(
+        slice: slice, headless: isHeadless,
+        aliases: Array(aliases.prefix(ServiceExport.aliasLimit)),
+        affinity: export.annotations[ObjectNames.affinity].flatMap {
+          EndpointAffinity(rawValue: $0)
+        }, traits: traits))
     let count = service.ports.count
     if count > ports.count {
       return "the Service has \(count) ports; the limit is \(ServiceExport.portLimit)"
@@ -291,7 +244,7 @@ public struct ExportReader: Sendable {
       for item in slice.endpoints {
         guard var address = item.address else { continue }
         let pod = item.pod
-        if let pod, optedOut.contains(pod) { continue }
+        if let pod, reader[\.optedOut, pod.namespace]?.contains(pod.name) == true { continue }
         if let family, address.family != family {
           hasOtherFamily = true
           guard let own = pod.flatMap({ self.address(of: $0, family) }) else { continue }
@@ -335,6 +288,6 @@ public struct ExportReader: Sendable {
 
   /// Returns a Pod's address of a family. A single-stack Service lists only one address of a dual-stack Pod.
   private func address(of pod: ObjectKey, _ family: IPAddress.Family) -> IPAddress? {
-    objects.get(K8s.Pod.self, pod)?.addresses.first { $0.family == family }
+    reader.get(K8s.Pod.self, pod)?.addresses.first { $0.family == family }
   }
 }

@@ -1,40 +1,35 @@
-public import Base
-public import Kubernetes
-public import Slices
+internal import Base
+internal import Kubernetes
+internal import Slices
 
-/// The conditions of this cluster's ServiceExports, with the reasons that the API names.
-public enum ExportStatus {
-  /// Returns the desired status of each ServiceExport.
-  ///
-  /// - Parameter refusals: the reasons why the controller did not publish services.
-  public static func desired(
-    _ findings: [ExportReader.Finding], _ view: ClustersetView, _ objects: ClusterObjects,
-    cluster: String, exports: ResourceType = .serviceExports, schema: MCSSchema = MCSSchema(),
-    refusals: [ServiceName: String] = [:], now: WallTime
-  ) -> [DesiredObject] {
-    findings.compactMap { finding in
-      guard let object = objects[ObjectID(exports, finding.export)] else { return nil }
-      let service = ServiceName(namespace: finding.export.namespace, name: finding.export.name)
-      let found = finding.slice.flatMap { view.slices[$0]?.service(service) }
-      var conditions = [finding.valid]
-      conditions.append(
-        ready(finding, found, cluster: cluster, refusal: finding.problem ?? refusals[service]))
-      if finding.valid.status { conditions.append(conflict(found, cluster: cluster)) }
-      return DesiredObject(
-        exports, finding.export,
-        status: [
-          "conditions": conditions.json(
-            over: object.status["conditions"],
-            generation: schema.hasExportGenerations ? object.generation : nil, now: now.milliseconds
-          )
-        ], extent: .status)
-    }
+/// The conditions of one of this cluster's ServiceExports, with the reasons that the API names.
+struct ExportStatus {
+  let desired: DesiredObject
+  let statements: Set<EventRecorder.Statement>
+
+  init?(_ finding: ExportReader.Finding, _ reader: ServiceReader) {
+    let (type, cluster) = (reader.configuration.exports, reader.cluster)
+    guard let object = reader[ObjectID(type, finding.export)] else { return nil }
+    let found = reader.slicesWithService.first { $0.name == finding.slice }?.service(reader.service)
+    let refusal = finding.problem ?? reader[\.refusals, reader.service]
+    var conditions = [
+      finding.valid, Self.ready(finding, found, cluster: cluster, refusal: refusal),
+    ]
+    if finding.valid.status { conditions.append(Self.conflict(found, cluster: cluster)) }
+    let status: JSON = [
+      "conditions": conditions.json(
+        over: object.status["conditions"],
+        generation: reader.schema.hasExportGenerations ? object.generation : nil,
+        now: reader.now.milliseconds)
+    ]
+    desired = DesiredObject(type, finding.export, status: status, extent: .status)
+    statements = Self.statements(status, K8s.ServiceExport(object), type, refusal: refusal)
   }
 
   /// Returns a statement for each condition that a new status changes, with the condition's reason.
   ///
   /// - Parameter refusal: the reason why the service is not exported. Without a reason, the export may be ready soon.
-  static func statements(
+  private static func statements(
     _ status: JSON, _ export: K8s.ServiceExport, _ type: ResourceType, refusal: String?
   ) -> Set<EventRecorder.Statement> {
     let old = Set(export.conditions)

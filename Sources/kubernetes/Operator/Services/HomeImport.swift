@@ -15,56 +15,45 @@ struct HomeImport {
   let service: ServiceImport
   let slice: SliceView
   private let key: ObjectKey
+  private let reader: ServiceReader
 
   /// Returns `nil` if the service needs no such address.
-  init?(_ copy: NameCopy, on path: DataPath) {
+  init?(_ copy: NameCopy) {
     let isNeeded =
       copy.slice.network?.overlay == SliceOverlay.none
       ? copy.service.exports.contains { $0.ports.contains { $0.port != $0.targetPort } }
-      : !path.routesSliceAddresses
+      : !copy.reader.configuration.dataPath.routesSliceAddresses
     guard isNeeded, copy.slice.dns.ordinaryNames, copy.service.type == .clusterSetIP else {
       return nil
     }
-    (service, slice, key) = (copy.service, copy.slice, copy.key)
+    (service, slice, key, reader) = (copy.service, copy.slice, copy.key, copy.reader)
   }
 
-  /// Returns the addresses to which the service's names resolve.
-  func addresses(in objects: ClusterObjects) -> [IPAddress] {
-    objects.get(K8s.Service.self, key)?.clusterIPs ?? []
-  }
+  /// The addresses to which the service's names resolve.
+  var addresses: [IPAddress] { reader.get(K8s.Service.self, key)?.clusterIPs ?? [] }
 
-  /// Returns the Service with its EndpointSlices, and the ports that gateways have to lead to other clusters.
-  func plan(_ objects: ClusterObjects, _ index: ServiceIndex, _ input: ImportPlanner.Input) -> (
-    desired: [DesiredObject], gatewayImports: [GatewayImport]?
-  ) {
-    var families = ImportPlanner.families(of: service, among: input.families)
-    let present = addresses(in: objects)
+  /// Returns the Service with its EndpointSlices, and adds the ports that gateways have to lead to other clusters to the routes.
+  ///
+  /// - Parameter mayCreate: false if the exporter has used up its share of addresses.
+  func plan(_ planner: RoutePlanner, _ routes: inout ServiceRoutes, mayCreate: Bool)
+    -> [DesiredObject]
+  {
+    var families = ImportPlanner.families(of: service, among: reader.families)
     // The server refuses a change of a Service's first family.
-    if families.count == 2, present.first?.family == families[1] { families.reverse() }
-    let isReady = service.exports.contains { $0.endpoints.contains(where: \.ready) }
-    guard !families.isEmpty,
-      !present.isEmpty || (isReady && input.addressless[service.service] == nil)
-    else { return ([], nil) }
-
-    let ports = ImportedEndpoints(
-      service, in: slice, cluster: input.cluster,
-      reachability: input.reachability[slice.name] ?? Reachability(local: input.cluster), objects,
-      index
-    ).remotePorts
-    let gateways = slice.network?.overlay == SliceOverlay.none ? nil : input.gateways
-    let relayed = gateways?.targets(of: ports)
-    var out = [
-      DesiredObject(
-        .services, key, labels: labels, ["spec": ImportPlanner.derivedSpec(service, families)])
-    ]
-    for port in service.ports {
-      let item = ports.first { $0.key.port == port.port && $0.key.transport == port.transport }
-      let remote = item?.targets ?? []
-      let reached = Set(remote.map(\.address.family))
-      let targets = relayed.map { $0[port.key] ?? [] } ?? remote
-      out += endpointSlices(of: port, targets.filter { reached.contains($0.address.family) })
+    if families.count == 2, addresses.first?.family == families[1] { families.reverse() }
+    guard !families.isEmpty, !addresses.isEmpty || (service.hasReadyEndpoint && mayCreate) else {
+      return []
     }
-    return (out, gateways == nil ? nil : ports)
+    let ports = ImportedEndpoints(planner, routes).remotePorts
+    if planner.path == .gateways { routes.gatewayImports = ports }
+    let spec = ImportPlanner.derivedSpec(service, families)
+    return [DesiredObject(.services, key, labels: labels, ["spec": spec])]
+      + service.ports.flatMap { port in
+        let targets =
+          planner.path == .gateways
+          ? reader.gateways(for: port, among: ports) : ports.first { $0.key.isFor(port) }?.targets
+        return endpointSlices(of: port, targets ?? [])
+      }
   }
 
   private var labels: [String: String] {

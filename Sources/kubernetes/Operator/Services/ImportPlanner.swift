@@ -1,102 +1,33 @@
-public import Base
-public import Kubernetes
+internal import Base
+internal import Kubernetes
 public import Slices
 
-/// Plans the objects of imported services: a ServiceImport, the EndpointSlices of each exporter, and a derived Service
-/// through which kube-proxy carries the traffic (KEP-1645). The plan is a pure function of the view and the cluster's
-/// objects.
-public struct ImportPlanner: Sendable {
-  public struct Input: Sendable {
-    public var cluster: String
-    public var consent: ExportReader.Consent
-    /// Reachability keyed by slice.
-    public var reachability: [String: Reachability]
-    /// This cluster's own services with their real endpoints.
-    public var local: LocalServices
-    /// The address families of this cluster's Services.
-    public var families: Set<IPAddress.Family>
-    public var imports: ResourceType
-    public var schema: MCSSchema
-    /// The reasons why services with endpoints get no address here.
-    public var addressless: [ServiceName: String]
-    public var now: WallTime
-    /// The gateways to which imports lead; `nil` if nodes route to slice addresses.
-    var gateways: GatewayEndpoints?
-    /// The peer's namespace.
-    var home = ""
-    /// The services whose derived Service is in `home`, because their namespace's quota has no room for it.
-    var displaced: Set<ServiceName> = []
-
-    public init(
-      cluster: String, consent: ExportReader.Consent = .labelled,
-      reachability: [String: Reachability] = [:], local: LocalServices = LocalServices(),
-      families: Set<IPAddress.Family> = [.v4], imports: ResourceType = .serviceImports,
-      schema: MCSSchema = MCSSchema(), addressless: [ServiceName: String] = [:], now: WallTime
-    ) {
-      self.cluster = cluster
-      self.consent = consent
-      self.reachability = reachability
-      self.local = local
-      self.families = families
-      self.imports = imports
-      self.schema = schema
-      self.addressless = addressless
-      self.now = now
-    }
-  }
-
+/// Plans the objects of an imported service: a ServiceImport, the EndpointSlices of each exporter, and a derived Service
+/// through which kube-proxy carries the traffic (KEP-1645).
+public struct ImportPlanner {
   /// The desired objects, in the order in which they have to be made.
-  public private(set) var desired: [DesiredObject] = []
+  private(set) var desired: [DesiredObject] = []
+  /// The routes, with the ports that gateways have to lead to other clusters.
+  private(set) var routes: ServiceRoutes
 
-  /// The ports that gateways have to lead to other clusters.
-  private(set) var gatewayImports: [ServiceName: [GatewayImport]] = [:]
+  private let planner: RoutePlanner
+  /// The reason why a service with endpoints gets no address here.
+  private let addressRefusal: String?
 
-  private let input: Input
-  private let objects: ClusterObjects
-  private let own: [ServiceName: LocalService]
-  private let index: ServiceIndex
+  private var reader: ServiceReader { planner.reader }
+  private var service: ServiceImport { planner.service }
+  private var slice: SliceView { planner.slice }
+  private var home: String { reader.configuration.home }
 
-  /// Returns the types of the objects that this planner creates.
-  public static func managed(imports: ResourceType) -> [ResourceType] {
-    [imports, .services, .endpointSlices]
-  }
-
-  public init(_ view: ClustersetView, _ objects: ClusterObjects, _ input: Input) {
-    self.input = input
-    self.objects = objects
-    own = Dictionary(
-      input.local.services.map { ($0.service, $0) }, uniquingKeysWith: { a, _ in a })
-    index = ServiceIndex(objects, imports: input.imports)
-    let namespaces = ExportReader.slices(objects, view, input.cluster, input.consent)
-    for slice in view.slices(of: input.cluster) where slice.isActive(input.cluster) {
-      for service in slice.services where namespaces[service.service.namespace] == slice.name {
-        plan(service, in: slice)
-      }
-    }
-  }
-
-  /// Plans the given services.
-  ///
-  /// - Parameter namespaces: the slice of each namespace that takes part.
-  init(
-    _ view: ClustersetView, _ objects: ClusterObjects, _ index: ServiceIndex, _ input: Input,
-    namespaces: [String: String], only services: Set<ServiceName>
-  ) {
-    self.input = input
-    self.objects = objects
-    self.index = index
-    own = Dictionary(
-      input.local.services.map { ($0.service, $0) }, uniquingKeysWith: { a, _ in a })
-    for service in services.sorted() {
-      guard let slice = namespaces[service.namespace].flatMap({ view.slices[$0] }),
-        slice.isActive(input.cluster), let found = slice.service(service)
-      else { continue }
-      plan(found, in: slice)
-    }
+  /// - Parameter isDisplaced: true if the derived Service has to be in the peers' namespace.
+  init(_ planner: RoutePlanner, _ routes: ServiceRoutes, addressRefusal: String?, isDisplaced: Bool)
+  {
+    (self.planner, self.routes, self.addressRefusal) = (planner, routes, addressRefusal)
+    plan(isDisplaced: isDisplaced)
   }
 
   /// Returns the families of a cluster's own Services; IPv4 if no Service has an address.
-  public static func families(in objects: ClusterObjects) -> Set<IPAddress.Family> {
+  static func families(in objects: ClusterObjects) -> Set<IPAddress.Family> {
     var out: Set<IPAddress.Family> = []
     for service in objects.list(K8s.Service.self) where !service.isOurs {
       out.formUnion(service.clusterIPs.map(\.family))
@@ -120,36 +51,26 @@ public struct ImportPlanner: Sendable {
   }
 
   /// Returns the addresses of the derived Service, to which the service's names resolve in this cluster.
-  static func addresses(of service: ServiceImport, in objects: ClusterObjects, home: String)
-    -> [IPAddress]
-  {
-    guard service.type == .clusterSetIP else { return [] }
-    return derived(service.service, in: objects, home: home)?.clusterIPs ?? []
+  static func addresses(of service: ServiceImport, _ reader: ServiceReader) -> [IPAddress] {
+    service.type == .clusterSetIP ? derived(reader)?.clusterIPs ?? [] : []
   }
 
-  private static func derived(_ service: ServiceName, in objects: ClusterObjects, home: String)
-    -> K8s.Service?
-  {
-    let name = derivedName(service)
-    return objects.get(K8s.Service.self, ObjectKey(namespace: service.namespace, name: name))
-      ?? objects.get(K8s.Service.self, ObjectKey(namespace: home, name: name))
+  private static func derived(_ reader: ServiceReader) -> K8s.Service? {
+    let (name, home) = (derivedName(reader.service), reader.configuration.home)
+    return reader.get(K8s.Service.self, ObjectKey(namespace: reader.service.namespace, name: name))
+      ?? reader.get(K8s.Service.self, ObjectKey(namespace: home, name: name))
   }
 
-  // MARK: One service
+  // MARK: Objects
 
-  private mutating func plan(_ signed: ServiceImport, in slice: SliceView) {
-    // Local clients cannot reach this cluster's slice addresses, and the signed export lags behind the Pods.
-    let service = signed.replacingEndpoints(
-      of: input.cluster, with: own[signed.service]?.reached ?? [])
-    let key = ObjectKey(namespace: service.service.namespace, name: service.service.name)
-    let id = ObjectID(input.imports, key)
+  private mutating func plan(isDisplaced: Bool) {
+    let (key, id) = (reader.key, ObjectID(reader.configuration.imports, reader.key))
     let labels = [ObjectNames.slice: slice.name]
     let derived = ObjectKey(namespace: key.namespace, name: Self.derivedName(service.service))
-    var families = Self.families(of: service, among: input.families)
-    let addresses = Self.addresses(of: service, in: objects, home: input.home)
-    let isDisplaced = input.displaced.contains(service.service)
+    var families = Self.families(of: service, among: reader.families)
+    let addresses = Self.addresses(of: service, reader)
     // The Service in the peers' namespace stays until its replacement exists, because a quota may refuse that.
-    let isAway = isDisplaced || (!addresses.isEmpty && objects[ObjectID(.services, derived)] == nil)
+    let isAway = isDisplaced || (!addresses.isEmpty && reader[ObjectID(.services, derived)] == nil)
     // The server refuses a change of a Service's first family.
     if families.count == 2, addresses.first?.family == families[1] {
       families.reverse()
@@ -158,13 +79,15 @@ public struct ImportPlanner: Sendable {
     var annotations = service.annotations.filter { LabelRules.isKey($0.key) }
     // The exporter's value is replaced, because it could send a route to any Service of the namespace.
     annotations[MCS.derivedServiceAnnotation] = ips.isEmpty || isAway ? nil : derived.name
-    annotations[Self.movedKey] = isDisplaced && Self.wasInNamespace(objects[id]) ? "true" : nil
-    ImportAnnotations(service, in: slice, reachability(in: slice)).write(to: &annotations)
-    NameHints(signed, in: slice, cluster: input.cluster, usesGatewayPath: input.gateways != nil)
-      .write(to: &annotations)
+    annotations[Self.movedKey] = isDisplaced && Self.wasInNamespace(reader[id]) ? "true" : nil
+    ImportAnnotations(service, in: slice, planner.reachability).write(to: &annotations)
+    NameHints(
+      planner.signed, in: slice, cluster: reader.cluster, usesGatewayPath: planner.path == .gateways
+    )
+    .write(to: &annotations)
     desired.append(
       DesiredObject(
-        input.imports, key,
+        id.type, key,
         labels: labels.merging(
           service.labels.filter {
             // That label would make the object the `NameCopy` of another service.
@@ -173,17 +96,17 @@ public struct ImportPlanner: Sendable {
           }
         ) { mine, _ in mine },
         annotations: annotations,
-        ["spec": input.schema.importSpec(Self.spec(service, ips, families))],
-        status: input.schema.importStatus(status(service, in: slice, ips, families, id))))
+        ["spec": reader.schema.importSpec(Self.spec(service, ips, families))],
+        status: reader.schema.importStatus(status(ips, families, id))))
     guard !families.isEmpty else { return }
     let first = desired.count
-    if service.type == .clusterSetIP, pendingReason(service) == nil {
+    if service.type == .clusterSetIP, pendingReason == nil {
       desired.append(
         DesiredObject(
           .services, derived, labels: labels.merging([MCS.serviceNameLabel: key.name]) { $1 },
           ["spec": Self.derivedSpec(service, families)], owner: id, precedesOwner: true))
     }
-    planEndpoints(of: service, in: slice, owner: id)
+    planEndpoints(owner: id)
     for index in first..<desired.count
     where isAway && desired[index].id.key.name.hasPrefix(derived.name) {
       let moved = movedHome(desired[index], of: service.service)
@@ -192,29 +115,31 @@ public struct ImportPlanner: Sendable {
     planAlias(key, labels: labels, id, isWanted: slice.dns.clusterLocal && !slice.dns.ordinaryNames)
   }
 
-  private mutating func planEndpoints(
-    of service: ServiceImport, in slice: SliceView, owner: ObjectID
-  ) {
-    func endpoints(_ service: ServiceImport) -> ImportedEndpoints {
-      ImportedEndpoints(
-        service, in: slice, cluster: input.cluster, reachability: reachability(in: slice), objects,
-        index)
-    }
-    let gateways = gateways(in: slice)
-    var (direct, relayed) = (service, [DesiredObject]())
-    if let gateways, service.type == .clusterSetIP, pendingReason(service) == nil {
-      let ports = endpoints(service).remotePorts
-      gatewayImports[service.service] = ports
-      relayed = gateways.desired(ports, of: service, in: slice.name, owner: owner)
+  private mutating func planEndpoints(owner: ObjectID) {
+    var (listed, relayed) = (ImportedEndpoints(planner, routes), [DesiredObject]())
+    if planner.path == .gateways, service.type == .clusterSetIP, pendingReason == nil {
+      routes.gatewayImports = listed.remotePorts
+      relayed = ImportedEndpoints(planner, routes).gatewaySlices(owner: owner)
       // The cluster's own Pods keep their clients until the gateways have confirmed the ports that replace them.
-      if gateways.targets(of: ports).count < ports.count, endpoints(service).usesOwnPods {
-        direct.exports = service.exports.filter { $0.cluster == input.cluster }
+      if reader.gateways(of: routes.gatewayImports).count < routes.gatewayImports.count, usesOwnPods
+      {
+        var local = planner
+        local.service.exports.removeAll { $0.cluster != planner.reader.cluster }
+        listed = ImportedEndpoints(local, local.importRoutes)
       }
     }
-    let listed = endpoints(direct).desired(
-      derived: service.type == .headless ? nil : Self.derivedName(service.service), owner: owner,
-      isLocalOnly: gateways != nil)
-    desired += listed + relayed
+    let derived = service.type == .headless ? nil : Self.derivedName(service.service)
+    desired +=
+      listed.desired(derived: derived, owner: owner, isLocalOnly: planner.path == .gateways)
+      + relayed
+  }
+
+  /// Whether a written EndpointSlice gives this cluster's endpoints to kube-proxy.
+  private var usesOwnPods: Bool {
+    reader.writtenEndpointSlices.map(\.labels).contains {
+      $0[MCS.sourceClusterLabel] == reader.cluster
+        && $0[ObjectNames.serviceName] == Self.derivedName(service.service)
+    }
   }
 
   /// Returns the derived Service or one of its EndpointSlices in the peer's namespace, labelled as a `HomeImport` is. It has
@@ -225,19 +150,11 @@ public struct ImportPlanner: Sendable {
     labels[DerivedEndpoints.importLabel] = service.name
     labels[HomeImport.namespaceLabel] = service.namespace
     var out = wanted
-    out.id = ObjectID(wanted.id.type, ObjectKey(namespace: input.home, name: wanted.id.key.name))
-    out.object.json["metadata"]?["namespace"] = .string(input.home)
+    out.id = ObjectID(wanted.id.type, ObjectKey(namespace: home, name: wanted.id.key.name))
+    out.object.json["metadata"]?["namespace"] = .string(home)
     out.object.json["metadata"]?["labels"] = .texts(labels)
     out.owner = nil
     return out
-  }
-
-  private func gateways(in slice: SliceView) -> GatewayEndpoints? {
-    slice.network?.overlay == SliceOverlay.none ? nil : input.gateways
-  }
-
-  private func reachability(in slice: SliceView) -> Reachability {
-    input.reachability[slice.name] ?? Reachability(local: input.cluster)
   }
 
   /// Plans an ExternalName Service that gives the service its name in the cluster's own domain. A Service of another
@@ -245,7 +162,7 @@ public struct ImportPlanner: Sendable {
   private mutating func planAlias(
     _ key: ObjectKey, labels: [String: String], _ owner: ObjectID, isWanted: Bool
   ) {
-    let have = objects.get(K8s.Service.self, key)
+    let have = reader.get(K8s.Service.self, key)
     // The user's manifest may have replaced the label `managed-by`, as Helm's do.
     if let have, have.labels[MCS.serviceNameLabel] == key.name,
       have.annotations[ObjectNames.applied] != nil, !have.isUntakenAlias
@@ -262,14 +179,10 @@ public struct ImportPlanner: Sendable {
         ["spec": spec], owner: owner))
   }
 
-  /// Returns the reason why the service has no address here yet. It gets an address with its first ready endpoint, and
-  /// keeps it.
-  private func pendingReason(_ service: ServiceImport) -> String? {
-    if Self.derived(service.service, in: objects, home: input.home) != nil { return nil }
-    guard service.exports.contains(where: { $0.endpoints.contains(where: \.ready) }) else {
-      return "no endpoint is ready yet"
-    }
-    return input.addressless[service.service]
+  /// The reason why the service has no address here yet. It gets an address with its first ready endpoint, and keeps it.
+  private var pendingReason: String? {
+    if Self.derived(reader) != nil { return nil }
+    return service.hasReadyEndpoint ? addressRefusal : "no endpoint is ready yet"
   }
 
   /// Returns the import's families that this cluster has, in the import's order.
@@ -317,45 +230,39 @@ public struct ImportPlanner: Sendable {
     return ["clientIP": ["timeoutSeconds": .integer(Int64(timeout))]]
   }
 
-  private func status(
-    _ service: ServiceImport, in slice: SliceView, _ ips: [String],
-    _ families: [IPAddress.Family], _ id: ObjectID
-  ) -> JSON {
-    let selection = EndpointSelection(
-      service, in: slice, reachability: reachability(in: slice))
+  private func status(_ ips: [String], _ families: [IPAddress.Family], _ id: ObjectID) -> JSON {
     let ready: Condition
     if families.isEmpty {
       ready = Condition(
         "Ready", false, reason: "IPFamilyNotSupported",
         message: "this cluster has none of the service's IP families")
-    } else if service.type == .headless, gateways(in: slice) != nil,
-      service.clusters != [input.cluster]
+    } else if service.type == .headless, planner.path == .gateways,
+      service.clusters != [reader.cluster]
     {
       ready = Condition(
         "Ready", false, reason: "HeadlessNotSupported",
         message: "without node agents, Pods reach other clusters only at a ClusterIP")
-    } else if selection.clusters.isEmpty {
+    } else if routes.overall?.shares.isEmpty == true {
       ready = Condition(
         "Ready", false, reason: "Pending",
-        message: pendingReason(service) ?? "no ready endpoint can be reached")
+        message: pendingReason ?? "no ready endpoint can be reached")
     } else if service.type == .headless || !ips.isEmpty {
-      ready = Condition("Ready", true, reason: "Ready", message: staleness(of: service))
+      ready = Condition("Ready", true, reason: "Ready", message: staleness)
     } else {
       ready = Condition(
         "Ready", false, reason: "Pending",
-        message: pendingReason(service) ?? "no address allocated yet")
+        message: pendingReason ?? "no address allocated yet")
     }
     return [
       "clusters": .array(service.clusters.map { ["cluster": .string($0)] }),
-      "conditions": [ready].json(for: objects[id], now: input.now),
+      "conditions": [ready].json(for: reader[id], now: reader.now),
       "endpointSliceObjects": families.isEmpty ? "Absent" : "Present",
     ]
   }
 
-  /// Returns a message that names the exporters without a recent report. Their endpoints stay in use until they are demoted.
-  private func staleness(of service: ServiceImport) -> String {
-    let stale = input.reachability.values.reduce(into: Set<String>()) { $0.formUnion($1.stale) }
-    let names = service.clusters.filter { stale.contains($0) }
+  /// A message that names the exporters without a recent report. Their endpoints stay in use until they are demoted.
+  private var staleness: String {
+    let names = service.clusters.filter(planner.reachability.stale.contains)
     return names.isEmpty
       ? "the service is available"
       : "clusters without a recent report: \(names.joined(separator: ", "))"

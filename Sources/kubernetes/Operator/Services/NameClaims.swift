@@ -20,41 +20,38 @@ struct NameClaims: Sendable {
 
   private struct Memory: Sendable {
     /// True if the name had a Service that this peer was not about to delete.
-    var wasHeld: Bool
+    var wasTaken: Bool
     /// True if its last Service was a user's. The import can come between the deletion and the return of that one.
     var wasOwn = false
     var deletedAt: UInt64?
     var exportedAt: UInt64?
   }
 
-  var restores = Restores()
   private var memories: [ServiceName: Memory] = [:]
 
   /// Records the state of a name. Call it for each plan, before `claim`.
-  ///
-  /// - Returns: the time of a further plan, which forgets a name that has neither a Service nor an import.
-  mutating func record(_ input: OrdinaryNames.Input) -> UInt64? {
+  mutating func record(_ input: OrdinaryNames.Input) {
     let (name, now) = (input.name, input.now)
     // A peer that starts cannot know since when the Service of an import is missing.
-    var memory = memories[name] ?? Memory(wasHeld: input.isFirst && input.importObject != nil)
-    let isHeld = input.have != nil
-    if isHeld || memory.wasHeld { memory.deletedAt = isHeld ? nil : now }
-    memory.wasHeld = isHeld
+    var memory = memories[name] ?? Memory(wasTaken: input.isFirst && input.importObject != nil)
+    let isTaken = input.have != nil
+    if isTaken || memory.wasTaken { memory.deletedAt = isTaken ? nil : now }
+    memory.wasTaken = isTaken
     if let have = input.have { memory.wasOwn = !have.isPlaceholder }
     // The wall clock may have been set back.
     memory.deletedAt = memory.deletedAt.map { min($0, now) }
     memory.exportedAt =
-      input.parts.index.isExported(name) ? min(memory.exportedAt ?? now, now) : nil
+      input.reader.isExported ? min(memory.exportedAt ?? now, now) : nil
     memories[name] = memory
-    guard input.importObject == nil, input.imported == nil else { return nil }
-    let end = memory.deletedAt.map { $0 + Self.pauseMilliseconds }
-    if memory.wasOwn, isHeld || now < end ?? now { return end }
-    memories[name] = nil
-    return nil
+    guard input.importObject == nil, input.imported == nil else { return }
+    // A further plan forgets a name that has neither a Service nor an import.
+    let end = memory.deletedAt.map { $0 + Self.pauseMilliseconds } ?? now
+    guard memory.wasOwn, isTaken || now < end else { return memories[name] = nil }
+    input.reader.planAgain(at: end)
   }
 
   /// Records that the peer itself deletes the Service, which is not a sign of an owner.
-  mutating func expectDeletion(of name: ServiceName) { memories[name]?.wasHeld = false }
+  mutating func expectDeletion(of name: ServiceName) { memories[name]?.wasTaken = false }
 
   /// Returns a claim that holds now or begins later, for a name that no user's Service has.
   func claim(_ input: OrdinaryNames.Input) -> Claim? {
@@ -72,7 +69,7 @@ struct NameClaims: Sendable {
     }
     if let start = memory?.deletedAt { add("its Service may be created again", at: start) }
     // A stand-in that comes from the backup shows that the name had no owner.
-    if let restore = restores[input.name.namespace],
+    if let restore = input.reader[\.restores, input.name.namespace],
       have.map({ !restore.hasBystanders && $0.labels[Restores.label] == nil }) ?? true
     {
       add("the namespace is being restored", at: restore.latest, lasting: Restores.milliseconds)
@@ -86,7 +83,7 @@ struct NameClaims: Sendable {
 
   /// Returns true for a stand-in that an earlier release has made beside the export. Clients have used it since.
   private static func followsExport(_ input: OrdinaryNames.Input) -> Bool {
-    let export = input.parts.objects[ObjectID(input.parts.index.exports, input.key)]
+    let export = input.reader[ObjectID(input.reader.configuration.exports, input.reader.key)]
     guard let export, let have = input.have else { return false }
     return have.object.createdMilliseconds > export.createdMilliseconds + noticeMilliseconds
   }

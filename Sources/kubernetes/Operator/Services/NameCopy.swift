@@ -14,56 +14,53 @@ struct NameCopy {
   let service: ServiceImport
   let slice: SliceView
   let key: ObjectKey
+  let reader: ServiceReader
 
   /// Returns `nil` if the service needs no copy.
-  ///
-  /// - Parameter namespaces: the slice of each namespace that takes part.
-  init?(
-    _ name: ServiceName, in view: ClustersetView, namespaces: [String: String],
-    _ configuration: ServicePlanner.Configuration
-  ) {
-    let cluster = configuration.cluster
+  init?(_ reader: ServiceReader) {
+    let (name, cluster, home) = (reader.service, reader.cluster, reader.configuration.home)
     // The first slice that has the service answers for its name.
-    guard namespaces[name.namespace] == nil, !configuration.home.isEmpty,
-      let slice = view.slices(of: cluster).first(where: {
-        $0.isActive(cluster) && $0.service(name) != nil
-      }), let service = slice.service(name), service.clusters != [cluster],
-      namespaces.values.contains(slice.name)
+    guard reader[\.importing, name.namespace] == nil, !home.isEmpty,
+      let slice = reader.slicesWithService.first(where: { $0.isActive(cluster) }),
+      let service = slice.service(name), service.clusters != [cluster],
+      reader.importedSlices.contains(slice.name)
     else { return nil }
-    (self.service, self.slice) = (service, slice)
-    let owners = view.slices(of: cluster).filter {
+    (self.service, self.slice, self.reader) = (service, slice, reader)
+    let owners = reader.allSlices.filter {
       $0.isActive(cluster) && $0.member(cluster)?.includes(namespace: name.namespace) == true
     }
     isHidden = !owners.isEmpty && !owners.contains { $0.name == slice.name }
-    key = ObjectKey(namespace: configuration.home, name: ImportPlanner.derivedName(name))
+    key = ObjectKey(namespace: home, name: ImportPlanner.derivedName(name))
   }
 
-  /// Returns a ServiceImport with its EndpointSlices.
-  ///
-  /// - Parameter addresses: those of the service's `HomeImport`, if it has one.
-  func plan(
-    addresses: [IPAddress], _ objects: ClusterObjects, _ index: ServiceIndex,
-    _ input: ImportPlanner.Input
-  ) -> [DesiredObject] {
-    let reachability = input.reachability[slice.name] ?? Reachability(local: input.cluster)
-    let isRouted = input.gateways == nil || slice.network?.overlay == SliceOverlay.none
+  /// Returns the service's routes, the objects of its `HomeImport` if it has one, and a ServiceImport with its EndpointSlices.
+  func plan(addressRefusal: String?) -> (ServiceRoutes, [DesiredObject]) {
+    let (planner, home) = (RoutePlanner(service, in: slice, reader, own: nil), HomeImport(self))
+    var routes = planner.importRoutes
+    let desired = home?.plan(planner, &routes, mayCreate: addressRefusal == nil) ?? []
+    return (routes, desired + objects(planner, routes, addresses: home?.addresses ?? []))
+  }
+
+  private func objects(_ planner: RoutePlanner, _ routes: ServiceRoutes, addresses: [IPAddress])
+    -> [DesiredObject]
+  {
+    let isRouted = planner.path != .gateways
     guard isRouted || !addresses.isEmpty else { return [] }
     let labels = [
       ObjectNames.slice: slice.name, DerivedEndpoints.importLabel: service.service.name,
       HomeImport.namespaceLabel: service.service.namespace,
     ]
     var annotations: [String: String] = isHidden ? [Self.hiddenKey: "true"] : [:]
-    ImportAnnotations(service, in: slice, reachability).write(to: &annotations)
-    NameHints(service, in: slice, cluster: input.cluster, usesGatewayPath: !isRouted)
+    ImportAnnotations(service, in: slice, planner.reachability).write(to: &annotations)
+    NameHints(service, in: slice, cluster: reader.cluster, usesGatewayPath: !isRouted)
       .write(to: &annotations)
     let spec = ImportPlanner.spec(service, addresses.map(\.description), service.ipFamilies)
     let status: JSON = ["clusters": .array(service.clusters.map { ["cluster": .string($0)] })]
     let owner = DesiredObject(
-      input.imports, key, labels: labels, annotations: annotations,
-      ["spec": input.schema.importSpec(spec)], status: input.schema.importStatus(status))
+      reader.configuration.imports, key, labels: labels, annotations: annotations,
+      ["spec": reader.schema.importSpec(spec)], status: reader.schema.importStatus(status))
     guard isRouted else { return [owner] }
-    var endpoints = ImportedEndpoints(
-      service, in: slice, cluster: input.cluster, reachability: reachability, objects, index)
+    var endpoints = ImportedEndpoints(planner, routes)
     endpoints.baseName = key.name + "-names"
     return [owner]
       + endpoints.desired(derived: nil, owner: owner.id).map { part in

@@ -77,6 +77,20 @@ struct NameNotes {
 
   mutating func doesNotSpan(_ note: String) { warn("NotSpanning", note) }
 
+  /// Reports the ports of a Service that no other cluster exports.
+  static func unmatchedPorts(
+    of borrower: Borrower, _ ordinary: OrdinaryRoutes, _ input: OrdinaryNames.Input
+  ) -> Set<EventRecorder.Statement> {
+    let ports = ordinary.routes.filter(\.offers.isEmpty).map(\.port.key)
+    guard ordinary.delivery.rules.chooser == .proxy, !borrower.remote.isEmpty, !ports.isEmpty
+    else { return [] }
+    var notes = NameNotes(input)
+    notes.doesNotSpan(
+      "no other cluster exports a port with the number or the name of "
+        + ports.joined(separator: ", "))
+    return notes.statements
+  }
+
   mutating func member(_ hostname: String, hides other: String) {
     warn(
       "HidesName",
@@ -87,7 +101,7 @@ struct NameNotes {
   /// Reports the members of a headless Service that the cluster's DNS does not answer for.
   mutating func checkMembers(of imported: ServiceImport, _ reachability: Reachability) {
     // kubernetes/dns, `pkg/dns/dns.go`, watches Endpoints.
-    if input.usesKubeDNS, input.wish != true {
+    if input.reader.configuration.usesKubeDNS, input.wish != true {
       let optOut =
         input.have?.isPlaceholder == false
         ? "annotate the Service with \(ObjectNames.span)=false" : "run `\(command(false))`"
@@ -108,30 +122,30 @@ struct NameNotes {
   // MARK: Settings
 
   /// Reports labels and annotations that have no effect, and an address outside of the namespace.
-  mutating func checkSettings(obstacle: String?) {
+  mutating func checkSettings(obstacle: @autoclosure () -> String?) {
     let expected = "expected \"true\" or \"false\""
     switch input.have?.annotations[ObjectNames.span] {
     case nil, "false"?: break
-    case "true"?: if let obstacle { doesNotSpan(obstacle) }
+    case "true"?: if let reason = obstacle() { doesNotSpan(reason) }
     case let other?: doesNotSpan("\(ObjectNames.span) is \"\(other)\"; \(expected)")
     }
     if let have = input.have, let wish = have.annotations[ObjectNames.frontDoor], wish != "false" {
       let refusal =
         have.annotations[ObjectNames.span] == "false" ? "it has \(ObjectNames.span)=false" : nil
-      let reason = wish == "true" ? obstacle ?? refusal : "its value is \"\(wish)\"; \(expected)"
+      let reason = wish == "true" ? obstacle() ?? refusal : "its value is \"\(wish)\"; \(expected)"
       if let reason { statements.insert(OutsideClients.closedDoor(of: have, because: reason)) }
     }
     if let other = input.namespace?.standInWish(for: input.name.name), input.wish == nil {
       warn("InvalidLabel", "the namespace's label \(label) is \"\(other)\"; \(expected)")
     }
-    guard input.planning.displaced.contains(input.name) else { return }
+    guard input.isDisplaced else { return }
     let hasMoved = ImportPlanner.wasInNamespace(input.importObject)
     let accept =
       ". If none does, run `kubectl annotate -n \(input.name.namespace) serviceimport \(input.name.name) "
       + "\(ImportPlanner.movedKey)-`"
     add(
       "QuotaSpared",
-      "the Service \(ImportPlanner.derivedName(input.name)) is in \(input.planning.home), to spare this "
+      "the Service \(ImportPlanner.derivedName(input.name)) is in \(input.reader.configuration.home), to spare this "
         + "namespace's quota. If an Ingress or a route needs it here, free a place and run `\(command(true))`"
         + (hasMoved ? accept : ""), isWarning: hasMoved)
   }
@@ -154,7 +168,8 @@ struct NameNotes {
     guard let object = input.have?.object ?? input.importObject else { return }
     statements.insert(
       EventRecorder.Statement(
-        object, input.have == nil ? input.planning.imports : .services, isWarning: isWarning,
+        object, input.have == nil ? input.reader.configuration.imports : .services,
+        isWarning: isWarning,
         reason: reason, note: note))
   }
 }

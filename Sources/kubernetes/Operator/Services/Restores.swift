@@ -12,19 +12,17 @@ struct Restores: Sendable {
   /// The fields of Pods that are read.
   static let podFields = [["metadata", "labels", label], ["metadata", "creationTimestamp"]]
 
-  struct Restore: Sendable {
+  struct Restore: Equatable, Sendable {
     /// The creation time of the latest restored object, in milliseconds.
     var latest: UInt64
     /// True if the namespace has Pods from before the restore, which may depend on its stand-ins.
     var hasBystanders = false
   }
 
-  private var restores: [String: Restore] = [:]
+  /// The restores, keyed by namespace.
+  private(set) var restores: [String: Restore] = [:]
 
-  subscript(namespace: String) -> Restore? { restores[namespace] }
-
-  /// Returns the namespaces in which a restore has begun.
-  mutating func observe(_ changed: Changes<ObjectID>, in objects: ClusterObjects) -> Set<String> {
+  mutating func observe(_ changed: Changes<ObjectID>, in objects: ClusterObjects) {
     var times: [String: [UInt64]] = [:]
     for type in [ResourceType.namespaces, .pods] {
       for key in changed.keys(of: type, or: objects[type]?.keys ?? []) {
@@ -49,7 +47,6 @@ struct Restores: Sendable {
     if changed.contains(where: { $0.type == .namespaces }) {
       restores = restores.filter { objects[ObjectID(.namespaces, ObjectKey(name: $0.key))] != nil }
     }
-    return Set(starts.keys)
   }
 
   private mutating func findBystanders(before starts: [String: UInt64], in objects: ClusterObjects)

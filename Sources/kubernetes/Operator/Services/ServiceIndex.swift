@@ -49,6 +49,8 @@ public struct ServiceIndex: Sendable {
   /// All services that have an object in the index.
   public var services: [ServiceName] { Array(groups.keys) }
 
+  func contains(_ service: ServiceName) -> Bool { groups[service] != nil }
+
   public func isExported(_ service: ServiceName) -> Bool { groups[service]?.isExported ?? false }
 
   /// Returns the EndpointSlices of the cluster's own Service, ascending.

@@ -94,7 +94,8 @@ struct ServiceQuotas: Sendable {
   /// Returns true if the namespace has room for a Service, and keeps that room until `release`.
   ///
   /// - Parameter isElsewhere: true if the Service works in another namespace, so that free room is not a reason to move it.
-  mutating func admit(_ use: Use, in objects: ClusterObjects, isElsewhere: Bool = false) -> Bool {
+  mutating func admit(_ use: Use, in objects: some ObjectSource, isElsewhere: Bool = false) -> Bool
+  {
     let namespace = use.service.namespace
     guard let fits = rooms[namespace]?.fits(use.kind), !Self.isAskedFor(use, objects),
       rooms[namespace]?.admitted[use.kind]?.contains(use.service) != true
@@ -141,7 +142,7 @@ struct ServiceQuotas: Sendable {
   }
 
   /// The Services of a name for which the team has asked count as its own.
-  private static func isAskedFor(_ use: Use, _ objects: ClusterObjects) -> Bool {
+  private static func isAskedFor(_ use: Use, _ objects: some ObjectSource) -> Bool {
     objects.get(K8s.Namespace.self, ObjectKey(name: use.service.namespace))?
       .standInWish(for: use.service.name) == "true"
   }

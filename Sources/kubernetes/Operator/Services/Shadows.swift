@@ -11,8 +11,8 @@ struct Shadows {
   /// `pkg/kubelet/envvars/envvars.go`).
   static let variableSuffix = "-service"
 
-  var service: ServiceName
-  var objects: ClusterObjects
+  var objects: ServiceReader
+  private var service: ServiceName { objects.service }
 
   /// True for a name that has its own meaning in every Pod.
   ///

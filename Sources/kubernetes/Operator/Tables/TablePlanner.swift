@@ -203,18 +203,10 @@ struct TablePlanner: Sendable {
     }
     for service in services.sorted() {
       let isServed = !keeps && pass.layout.namespaces[service.namespace] == name
-      Self.set(isServed ? pass.services.doors[service] : nil, of: service, in: &table)
-      var own: [NodeFallback] = []
-      if !keeps, pass.layout.namespaces[service.namespace] == name, let slice,
-        var imported = slice.service(service), let reachability = pass.plan.reachability[name]
-      {
-        for held in pass.plan.heldImports[name]?[service] ?? [] {
-          imported = imported.replacingEndpoints(of: held.cluster, with: held.endpoints)
-        }
-        var order = FallbackOrder(service: imported, slice: slice, reachability: reachability)
-        order.isDiverted = table.leaving.contains(service)
-        own = order.fallbacks
-      }
+      let routes = isServed ? pass.services.routes[service] : nil
+      Self.set(routes?.door, of: service, in: &table)
+      let isDiverted = table.leaving.contains(service)
+      var own = (routes?.failovers ?? []).compactMap { $0.fallback(isDiverted: isDiverted) }
       table.fallbackSize -= table.fallbackSizes.removeValue(forKey: service) ?? 0
       let size = own.reduce(0) { $0 + $1.endpoints.count }
       table.lackingFallbacks.remove(service)

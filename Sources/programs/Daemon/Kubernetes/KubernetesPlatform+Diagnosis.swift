@@ -23,7 +23,7 @@ extension KubernetesPlatform {
   func services() async -> ClusterServices? {
     guard let objects = await objects() else { return nil }
     var out = ClusterServices(objects, domain: SystemResolver.setup.clusterDomain)
-    out.decision = { [decisions = await executor.nameDecisions] in decisions[$0] }
+    out.routes = { [routes = await executor.routes] in routes[$0] }
     return out
   }
 

@@ -59,7 +59,7 @@ actor OperatorExecutor: PassExecutor {
   var refusals: [ServiceExportReconciler.Refusal] { core.refusals }
   var warnings: [EventRecorder.Statement] { core.warnings + signer.warnings }
   var callers: Callers { core.callers }
-  var nameDecisions: [ServiceName: NameDecision] { core.nameDecisions }
+  var routes: [ServiceName: ServiceRoutes] { core.routes }
 
   func callers(in report: NodeReport, on node: String?) -> [ConnectionCounts.Kind: ConnectionLedger
     .Caller]

@@ -8,7 +8,7 @@ struct NodeDiversions: Sendable {
     var diversion: Diversion
     /// The end of a handover or of a return.
     var end: Instant?
-    /// True if the port has a standby, and so a ready Pod.
+    /// True if the port has a remote-only diversion, and so a ready Pod.
     var hasPod = false
   }
 
@@ -30,28 +30,26 @@ struct NodeDiversions: Sendable {
   var deadline: Instant? { ends.values.min() }
   var services: [ServiceName] { Array(entries.keys) }
 
-  /// Takes the diversions of some services from `all`, and returns the services for which nodes get others.
-  ///
-  /// - Parameter standbys: see `BorrowedEndpoints.standbys`.
+  /// Takes the diversions of some services from their routes, and returns the services whose diversions changed.
   mutating func update(
-    _ services: Changes<ServiceName>, _ all: [ServiceName: [Diversion]],
-    standbys: [ServiceName: [Diversion]] = [:], now: Instant
+    _ services: Changes<ServiceName>, _ routes: [ServiceName: ServiceRoutes], now: Instant
   ) -> Set<ServiceName> {
-    let examined = services.elements(or: Set(all.keys).union(entries.keys))
+    let examined = services.elements(or: Set(routes.keys).union(entries.keys))
     return examined.union(ends.filter { $0.value <= now }.keys).filter { service in
       let old = entries[service] ?? []
-      let spares = standbys[service] ?? []
-      let returns = spares.compactMap { standby -> Entry? in
-        guard let last = old.first(where: { $0.diversion.hasPort(of: standby) }),
+      let remoteOnly = routes[service]?.remoteOnlyDiversions ?? []
+      let returns = remoteOnly.compactMap { diversion -> Entry? in
+        guard let last = old.first(where: { $0.diversion.hasPort(of: diversion) }),
           last.diversion.permille == 1000,
           let end = last.hasPod ? last.end : now + Self.returnTime, now < end
         else { return nil }
-        return Entry(diversion: standby, end: end, hasPod: true)
+        return Entry(diversion: diversion, end: end, hasPod: true)
       }
-      var new = (all[service] ?? []).compactMap { diversion -> Entry? in
+      var new = (routes[service]?.diversions ?? []).compactMap { diversion -> Entry? in
         if returns.contains(where: { $0.diversion.hasPort(of: diversion) }) { return nil }
         guard diversion.isHandover else {
-          return Entry(diversion: diversion, hasPod: spares.contains { $0.hasPort(of: diversion) })
+          return Entry(
+            diversion: diversion, hasPod: remoteOnly.contains { $0.hasPort(of: diversion) })
         }
         let last = old.first { $0.diversion.hasPort(of: diversion) }
         let end = last.flatMap { $0.diversion.isHandover ? $0.end : now + Self.handoverTime }

@@ -9,7 +9,7 @@ enum BorrowedListing: Comparable {
   case dormant
   /// kube-proxy never chooses it, and keeps its UDP flows. It ends each flow whose endpoint is not listed as serving
   /// (`CleanStaleEntries` in `conntrack/cleanup.go`).
-  case held
+  case flowsOnly
   /// kube-proxy uses it, together with terminating Pods, once the Service has no ready endpoint (`CategorizeEndpoints` in
   /// `topology.go`).
   case serving
@@ -19,7 +19,7 @@ enum BorrowedListing: Comparable {
     .object([
       "ready": .bool(self == .ready), "serving": .bool(self > .dormant),
       // Envoy Gateway ignores `ready` if both others are set (`getIREndpointsFromEndpointSlice`).
-      "terminating": self == .held ? nil : .bool(self != .ready),
+      "terminating": self == .flowsOnly ? nil : .bool(self != .ready),
     ])
   }
 }

@@ -2,15 +2,11 @@ internal import Base
 internal import Kubernetes
 internal import Slices
 
-/// Divides a service's endpoints among EndpointSlices. An endpoint stays in its object and a new endpoint goes into the
-/// first with room, so a change writes few objects.
-struct EndpointParts {
+/// How a service's endpoints are divided among its written EndpointSlices. An endpoint stays in its object and a new endpoint
+/// goes into the first with room, so a change writes few objects.
+extension ServiceReader {
   /// The default of the built-in EndpointSlice controller.
   private static let endpointsPerSlice = 100
-
-  var service: ServiceName
-  var objects: ClusterObjects
-  var index: ServiceIndex
 
   /// Returns the objects' keys with their endpoints, ascending by address. No endpoints give one empty object.
   ///
@@ -45,18 +41,14 @@ struct EndpointParts {
   /// The addresses that kube-proxy has as ready from our EndpointSlices. It keeps a client's affinity only to those
   /// (kubernetes/kubernetes, `writeServiceToEndpointRules` in `pkg/proxy/iptables/proxier.go`).
   var listedAsReady: Set<IPAddress> {
-    let written = index.made(for: service).filter { $0.type == .endpointSlices }
-      .compactMap { objects[$0] }.filter { $0.labels[ObjectNames.serviceName] != nil }
-    return Set(
-      written.flatMap { K8s.EndpointSlice($0).endpoints }.filter(\.isReady).compactMap(\.address))
+    let written = writtenEndpointSlices.filter { $0.labels[ObjectNames.serviceName] != nil }
+    return Set(written.flatMap(\.endpoints).filter(\.isReady).compactMap(\.address))
   }
 
   /// True if kube-proxy has a ready borrowed endpoint under the service's ordinary name.
   var hasFailedOver: Bool {
-    index.made(for: service).contains { id in
-      guard id.type == .endpointSlices, let part = objects.get(K8s.EndpointSlice.self, id.key)
-      else { return false }
-      return part.labels[ObjectNames.serviceName] == service.name && !part.isHiddenFromProxy
+    writtenEndpointSlices.contains { part in
+      part.labels[ObjectNames.serviceName] == service.name && !part.isHiddenFromProxy
         && part.endpoints.contains(where: \.isReady)
     }
   }
@@ -64,10 +56,8 @@ struct EndpointParts {
   /// Returns the number of the existing EndpointSlice that lists each address.
   private func partNumbers(ofObjectsNamed prefix: String) -> [IPAddress: Int] {
     var out: [IPAddress: Int] = [:]
-    for id in index.made(for: service) where id.type == .endpointSlices {
-      guard id.key.name.hasPrefix(prefix), let object = objects.get(K8s.EndpointSlice.self, id.key),
-        let number = Int(id.key.name.dropFirst(prefix.count))
-      else { continue }
+    for object in writtenEndpointSlices where object.name.hasPrefix(prefix) {
+      guard let number = Int(object.name.dropFirst(prefix.count)) else { continue }
       for address in object.endpoints.compactMap(\.address) { out[address] = number }
     }
     return out

@@ -1,10 +1,41 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// What the owner of a Service has to know about its clients outside of the slice.
 enum OutsideClients {
-  static func unserved(by service: K8s.Service) -> EventRecorder.Statement {
+  /// - Parameter isDoorFull: true if the Service's open door has no room for all borrowed endpoints.
+  static func statements(about borrower: Borrower, _ borrowed: BorrowedEndpoints, isDoorFull: Bool)
+    -> [EventRecorder.Statement]
+  {
+    let (service, rules) = (borrower.service, borrower.delivery.rules)
+    var out: [EventRecorder.Statement] = []
+    if case .refused(let reason) = borrower.door {
+      out.append(closedDoor(of: service, because: reason))
+    } else if borrower.door == .open, let reason = service.needsOwnPods {
+      let note = "the clients of its load balancer and node ports do not reach other clusters"
+      out.append(limitedDoor(of: service, "\(note). \(reason)"))
+    }
+    if isDoorFull {
+      let note = "a front door holds \(NodeDoor.targetLimit) ports of endpoints"
+      out.append(limitedDoor(of: service, "\(note), and outside clients do not reach the rest"))
+    }
+    if borrowed.hasFailedOver, !borrower.awaitsPods, service.isReachedFromOutside,
+      rules.readers != .allClients || service.object.spec["externalTrafficPolicy"] == "Local"
+    {
+      out.append(unserved(by: service))
+    }
+    guard !borrowed.addresses.isEmpty else { return out }
+    if rules.readers == .meshes || rules.readers == .proxy {
+      out.append(sharedLoad(of: service, isHidden: rules.readers == .meshes))
+    } else if rules.chooser == .dns, rules.readers == .nobody, !service.isPlaceholder {
+      out.append(remoteMembers(of: service))
+    }
+    return out
+  }
+
+  private static func unserved(by service: K8s.Service) -> EventRecorder.Statement {
     let cure =
       service.needsOwnPods ?? (service.wantsFrontDoor ? "Its front door is closed" : nil)
     let advice =
@@ -21,12 +52,15 @@ enum OutsideClients {
     limitedDoor(of: service, "\(ObjectNames.frontDoor) has no effect, because \(reason)")
   }
 
-  static func limitedDoor(of service: K8s.Service, _ note: String) -> EventRecorder.Statement {
+  private static func limitedDoor(of service: K8s.Service, _ note: String)
+    -> EventRecorder.Statement
+  {
     EventRecorder.Statement(
       service.object, .services, isWarning: true, reason: "FrontDoorLimited", note: note)
   }
 
-  static func sharedLoad(of service: K8s.Service, isHidden: Bool) -> EventRecorder.Statement {
+  private static func sharedLoad(of service: K8s.Service, isHidden: Bool) -> EventRecorder.Statement
+  {
     let client = isHidden ? "a mesh or an ingress controller" : "any client"
     return EventRecorder.Statement(
       service.object, .services, reason: "RemoteEndpoints",
@@ -36,7 +70,7 @@ enum OutsideClients {
     )
   }
 
-  static func remoteMembers(of service: K8s.Service) -> EventRecorder.Statement {
+  private static func remoteMembers(of service: K8s.Service) -> EventRecorder.Statement {
     EventRecorder.Statement(
       service.object, .services, reason: "RemoteMembers",
       note: "the name also lists members in other clusters, which only Pods of the slice reach. "

@@ -7,7 +7,7 @@ enum EndpointRemoval {
   /// Returns true if the requests for one service take an endpoint that is ready, or serves, out of its EndpointSlices,
   /// or make its reserve ready, also if that is only for kube-proxy.
   static func isAmong(
-    _ actions: [ObjectDiffer.Action], for desired: [DesiredObject], _ objects: ClusterObjects
+    _ actions: [ObjectDiffer.Action], for desired: [DesiredObject], _ objects: some ObjectSource
   ) -> Bool {
     actions.contains { action in
       guard action.id.type == .endpointSlices, let written = objects[action.id] else {

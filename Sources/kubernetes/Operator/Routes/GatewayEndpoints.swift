@@ -17,8 +17,15 @@ struct GatewayEndpoints: Sendable {
   /// False until the first update. The ports of that one are in use already.
   private var hasStarted = false
 
-  /// Reads the NodeNetworks, and returns the services whose EndpointSlices change.
-  mutating func update(_ objects: ClusterObjects) -> Set<ServiceName> {
+  /// The gateways' Pods that serve each confirmed import.
+  var targets: [GatewayImport.Key: [IPEndpoint]] {
+    ports.reduce(into: [:]) { out, port in
+      out[port.key] = addresses[port.key.slice]?.map { IPEndpoint($0, port: port.value) }
+    }
+  }
+
+  /// Reads the NodeNetworks.
+  mutating func update(_ objects: ClusterObjects) {
     let old = self
     // A gateway that has applied nothing yet does not serve any port.
     let all = objects.list(K8s.NodeNetwork.self).filter { $0.gateway != nil }
@@ -52,45 +59,22 @@ struct GatewayEndpoints: Sendable {
       }
       if isServed { (ports[item.key], awaited[number]) = (number, nil) }
     }
-    return Set(
-      Set(ports.keys).union(old.ports.keys).filter {
-        ports[$0] != old.ports[$0] || addresses[$0.slice] != old.addresses[$0.slice]
-      }.map(\.service))
   }
+}
 
+extension ServiceReader {
   /// Returns the gateways' Pods that serve each import, keyed by the service's port, such as `80/TCP`.
-  func targets(of imports: [GatewayImport]) -> [String: [IPEndpoint]] {
+  func gateways(of imports: [GatewayImport]) -> [String: [IPEndpoint]] {
     imports.reduce(into: [:]) { out, item in
-      guard let number = ports[item.key] else { return }
-      let port = ServicePort(port: item.key.port, transport: item.key.transport)
-      out[port.key] = addresses[item.key.slice]?.map { IPEndpoint($0, port: number) }
+      out[ServicePort(port: item.key.port, transport: item.key.transport).key] =
+        self[\.gatewayTargets, item.key]
     }
   }
 
-  /// Returns the EndpointSlices of a service: one for each family.
-  func desired(
-    _ imports: [GatewayImport], of service: ServiceImport, in slice: String, owner: ObjectID
-  ) -> [DesiredObject] {
-    let derived = DerivedEndpoints(service: service.service, slice: slice, owner: owner)
-    return [IPAddress.Family.v4, .v6].compactMap { family in
-      let entries = service.ports.compactMap { port -> JSON? in
-        guard
-          let item = imports.first(where: {
-            $0.key.port == port.port && $0.key.transport == port.transport
-          }), item.targets.contains(where: { $0.address.family == family }),
-          let number = ports[item.key]
-        else { return nil }
-        return ImportedEndpoints.json(port, at: number, isSingle: service.ports.count == 1)
-      }
-      let gateways = (addresses[slice] ?? []).filter { $0.family == family }
-      guard !entries.isEmpty, !gateways.isEmpty else { return nil }
-      return derived.object(
-        "gateways-\(family == .v4 ? 4 : 6)",
-        [
-          "addressType": ImportPlanner.name(family), "ports": .array(entries),
-          "endpoints": .array(
-            gateways.map { ["addresses": [.string("\($0)")], "conditions": ["ready": true]] }),
-        ])
-    }
+  /// Returns what kube-proxy gets for one port of an import: the gateways in the families of its endpoints.
+  func gateways(for port: ServicePort, among imports: [GatewayImport]) -> [IPEndpoint] {
+    guard let item = imports.first(where: { $0.key.isFor(port) }) else { return [] }
+    let families = Set(item.targets.map(\.address.family))
+    return (self[\.gatewayTargets, item.key] ?? []).filter { families.contains($0.address.family) }
   }
 }

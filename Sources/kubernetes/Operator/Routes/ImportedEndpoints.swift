@@ -9,26 +9,17 @@ internal import Slices
 /// goes into an EndpointSlice that kube-proxy ignores and other readers of the API can see. Each EndpointSlice that
 /// kube-proxy uses has a copy among the `DerivedEndpoints`.
 struct ImportedEndpoints {
-  private let service: ServiceImport
-  private let slice: SliceView
-  private let cluster: String
-  private let reachability: Reachability
-  private let objects: ClusterObjects
-  private let index: ServiceIndex
+  private let planner: RoutePlanner
+  private let routes: ServiceRoutes
   /// The beginning of the objects' names, if it is not the service's name.
   var baseName: String?
 
-  /// Creates the planner. In `service`, this cluster's own export has to have the real addresses.
-  init(
-    _ service: ServiceImport, in slice: SliceView, cluster: String, reachability: Reachability,
-    _ objects: ClusterObjects, _ index: ServiceIndex
-  ) {
-    self.service = service
-    self.slice = slice
-    self.cluster = cluster
-    self.reachability = reachability
-    self.objects = objects
-    self.index = index
+  private var service: ServiceImport { planner.service }
+  private var slice: SliceView { planner.slice }
+  private var cluster: String { planner.reader.cluster }
+
+  init(_ planner: RoutePlanner, _ routes: ServiceRoutes) {
+    (self.planner, self.routes) = (planner, routes)
   }
 
   /// Returns the desired EndpointSlices.
@@ -37,10 +28,10 @@ struct ImportedEndpoints {
   ///   - derived: the name of their Service; `nil` for a headless service.
   ///   - isLocalOnly: true if Pods have no route to the endpoints of other clusters.
   func desired(derived: String?, owner: ObjectID, isLocalOnly: Bool = false) -> [DesiredObject] {
-    let offers = offers(of: service.ports)
     var out: [DesiredObject] = []
     for export in service.exports where !isLocalOnly || export.cluster == cluster {
-      guard let offer = offers[export.cluster], offer.isKept || canReach(export) else { continue }
+      let offer = offer(of: export.cluster, in: routes.imported.prefix(service.ports.count))
+      guard offer.isKept || planner.reachability.canReach(export.cluster) else { continue }
       let source = Source(export: export, derived: derived, owner: owner)
       let all = export.endpoints
       guard derived != nil else {
@@ -67,56 +58,51 @@ struct ImportedEndpoints {
 
   /// The ports of the service for which endpoints of other clusters are selected.
   var remotePorts: [GatewayImport] {
-    let offers = offers(of: service.ports + (slice.dns.ordinaryNames ? renumberedPorts : []))
-    var found: [GatewayImport.Key: (targets: Set<IPEndpoint>, spares: Set<IPEndpoint>)] = [:]
-    for export in service.exports where export.cluster != cluster {
-      guard let offer = offers[export.cluster], offer.isKept || canReach(export) else { continue }
-      for endpoint in export.endpoints where endpoint.ready {
-        let translated = translated(endpoint.ports.applied(to: export.ports), export)
-        for port in endpoint.ports.applied(to: offer.selected) {
-          let key = GatewayImport.Key(
-            slice: slice.name, service: service.service, transport: port.transport, port: port.port)
-          let target = IPEndpoint(endpoint.address, port: Self.dialled(port, translated))
-          if offer.addresses.contains(endpoint.address) {
-            found[key, default: ([], [])].targets.insert(target)
-          } else if offer.holders.contains(endpoint.address),
-            port.transport == .udp || affinitySeconds != nil
-          {
-            found[key, default: ([], [])].spares.insert(target)
-          }
-        }
+    let remote = service.clusters.filter { $0 != cluster }.map {
+      (cluster: $0, all: offer(of: $0, in: routes.imported[...]))
+    }
+    let affinity: Int? =
+      if case .clientIP(let seconds) = service.sessionAffinity { seconds } else { nil }
+    return routes.imported.compactMap { route -> GatewayImport? in
+      var (targets, holders) = (Set<IPEndpoint>(), Set<IPEndpoint>())
+      for (cluster, all) in remote where all.selected.contains(route.port) {
+        guard let offer = route.offer(of: cluster) else { continue }
+        let found = offer.targets(offer.export.endpoints.filter(\.ready))
+        targets.formUnion(found.filter { all.addresses.contains($0.address) })
+        holders.formUnion(found.filter { all.holders.contains($0.address) })
       }
-    }
-    return found.filter { !$1.targets.isEmpty }.sorted { $0.key < $1.key }.map {
-      GatewayImport(
-        key: $0, targets: $1.targets.sorted(),
-        sessions: Sessions(affinitySeconds: affinitySeconds, spares: $1.spares.sorted()))
-    }
+      guard !targets.isEmpty else { return nil }
+      let (port, transport) = (route.port.port, route.port.transport)
+      let spares = transport == .udp || affinity != nil ? holders.subtracting(targets) : []
+      return GatewayImport(
+        key: .init(slice: slice.name, service: service.service, transport: transport, port: port),
+        targets: targets.sorted(),
+        sessions: Sessions(affinitySeconds: affinity, spares: spares.sorted()))
+    }.sorted { $0.key < $1.key }
   }
 
-  private var affinitySeconds: Int? {
-    if case .clientIP(let seconds) = service.sessionAffinity { seconds } else { nil }
-  }
-
-  private var division: EndpointParts {
-    EndpointParts(service: service.service, objects: objects, index: index)
-  }
-
-  /// Whether a written EndpointSlice gives this cluster's endpoints to kube-proxy.
-  var usesOwnPods: Bool {
-    index.made(for: service.service).compactMap { objects[$0]?.labels }.contains {
-      $0[MCS.sourceClusterLabel] == cluster
-        && $0[ObjectNames.serviceName] == ImportPlanner.derivedName(service.service)
+  /// Returns the EndpointSlices that lead to the gateways: one for each family.
+  func gatewaySlices(owner: ObjectID) -> [DesiredObject] {
+    let derived = DerivedEndpoints(service: service.service, slice: slice.name, owner: owner)
+    return [IPAddress.Family.v4, .v6].compactMap { family in
+      let served = service.ports.map { port in
+        let all = planner.reader.gateways(for: port, among: routes.gatewayImports)
+        return (port: port, gateways: all.filter { $0.address.family == family })
+      }.filter { !$0.gateways.isEmpty }
+      guard let gateways = served.first?.gateways else { return nil }
+      let entries = served.map {
+        Self.json($0.port, at: $0.gateways[0].port, isSingle: service.ports.count == 1)
+      }
+      return derived.object(
+        "gateways-\(family == .v4 ? 4 : 6)",
+        [
+          "addressType": ImportPlanner.name(family), "ports": .array(entries),
+          "endpoints": .array(gateways.map { Self.endpoint(ServiceEndpoint(address: $0.address)) }),
+        ])
     }
   }
 
   // MARK: Ports
-
-  /// The exports' ports that the import has under another number. `BorrowedEndpoints` finds them by name.
-  private var renumberedPorts: [ServicePort] {
-    var taken = Set(service.ports.map(\.key))
-    return service.exports.flatMap(\.ports).filter { taken.insert($0.key).inserted }
-  }
 
   /// The ports of the service that one exporter offers.
   private struct Offer {
@@ -131,46 +117,18 @@ struct ImportedEndpoints {
     var isKept = false
   }
 
-  private func canReach(_ export: ServiceExport) -> Bool {
-    reachability.canReach(export.cluster)
-  }
-
-  /// Returns the offers, keyed by cluster. Exporters are selected for each port, so a port that only a remote cluster exports
-  /// is reached there, even if this cluster exports other ports.
-  private func offers(of ports: [ServicePort]) -> [String: Offer] {
-    let whole = EndpointSelection(service, in: slice, reachability: reachability)
-    let kept = affinitySeconds == nil ? [] : division.listedAsReady
-    let none = Offer(isKept: whole.keptLast)
-    var out = Dictionary(
-      service.exports.map { ($0.cluster, none) }, uniquingKeysWith: { a, _ in a })
-    for port in ports {
-      // A port that lost a conflict does not belong to the service, even if an endpoint answers on it. Exporters may
-      // give one port different names.
-      let offered = service.exports.map { export -> ServicePort? in
-        let own = export.ports.first { $0.port == port.port && $0.transport == port.transport }
-        return own.map {
-          ServicePort(
-            name: port.name, port: port.port, transport: port.transport,
-            appProtocol: port.appProtocol, targetPort: $0.targetPort)
-        }
-      }
-      var choice = service
-      choice.exports = zip(service.exports, offered).filter { $0.1 != nil }.map {
-        $0.0.forClients(of: port)
-      }
-      let selection = EndpointSelection(choice, in: slice, reachability: reachability)
-      for case (let export, let port?) in zip(service.exports, offered) {
-        if selection.shares.contains(where: { $0.cluster == export.cluster }) {
-          out[export.cluster]?.addresses.formUnion(
-            selection.endpoints(of: export.cluster, among: export.endpoints, keeping: kept).map(
-              \.address))
-          out[export.cluster]?.holders.formUnion(
-            selection.holders(in: export.cluster, among: export.endpoints).map(\.address))
-          out[export.cluster]?.selected.append(port)
-        } else {
-          out[export.cluster]?.others.append(port)
-        }
-        if selection.keptLast { out[export.cluster]?.isKept = true }
+  /// Joins the routes of several ports, because an EndpointSlice has the same endpoints for all its ports.
+  private func offer(of cluster: String, in ports: ArraySlice<Route>) -> Offer {
+    var out = Offer(isKept: routes.overall?.keptLast == true)
+    for route in ports {
+      guard let offer = route.offer(of: cluster) else { continue }
+      if route.selection.keptLast { out.isKept = true }
+      if route.selection.shares.contains(where: { $0.cluster == cluster }) {
+        out.addresses.formUnion(route.endpoints(.selected, of: offer).map(\.address))
+        out.holders.formUnion(route.endpoints(.sessionHolders, of: offer).map(\.address))
+        out.selected.append(route.port)
+      } else {
+        out.others.append(route.port)
       }
     }
     return out
@@ -206,10 +164,12 @@ struct ImportedEndpoints {
     }
     let isSingle = service.ports.count == 1
     func ports(_ numbers: EndpointPorts) -> JSON {
-      let translated = self.translated(numbers.applied(to: source.export.ports), source.export)
+      let isTranslated = planner.path.translatesPorts && source.export.cluster != cluster
       return .array(
-        numbers.applied(to: offered).map {
-          Self.json($0, at: Self.dialled($0, translated), isSingle: isSingle)
+        offered.compactMap { port in
+          source.export.dialledPort(for: port, numbers, isTranslated: isTranslated).map {
+            Self.json(port, at: $0, isSingle: isSingle)
+          }
         })
     }
     let copies = DerivedEndpoints(service: service.service, slice: slice.name, owner: source.owner)
@@ -250,33 +210,6 @@ struct ImportedEndpoints {
       "port": .integer(Int64(number)), "protocol": .string(port.transport.rawValue),
       "appProtocol": ImportPlanner.appProtocol(port),
     ])
-  }
-
-  /// Returns the number at which clients reach a port of an endpoint.
-  static func dialled(_ port: ServicePort, _ translated: Set<String>) -> UInt16 {
-    translated.contains("\(port.targetPort)/\(port.transport.rawValue)")
-      ? port.port : port.targetPort
-  }
-
-  /// Returns that number for a port of an export; `nil` if the endpoint lacks the port.
-  static func dialled(
-    _ port: ServicePort, at endpoint: ServiceEndpoint, of export: ServiceExport, isTranslated: Bool
-  ) -> UInt16? {
-    let own = endpoint.ports.applied(to: export.ports)
-    return own.first { $0.port == port.port && $0.transport == port.transport }.map {
-      dialled($0, isTranslated ? translated(own) : [])
-    }
-  }
-
-  /// Returns the Service ports that the exporter translates for other clusters, such as `80/TCP`. A target port with
-  /// such a number is reached through its own Service port.
-  private func translated(_ ports: [ServicePort], _ export: ServiceExport) -> Set<String> {
-    guard export.cluster != cluster, slice.network?.overlay != SliceOverlay.none else { return [] }
-    return Self.translated(ports)
-  }
-
-  static func translated(_ ports: [ServicePort]) -> Set<String> {
-    Set(ports.filter { $0.port != $0.targetPort }.map(\.key))
   }
 
   /// Returns an entry of an EndpointSlice. kube-proxy treats an absent `serving` as true, and would keep sending a
@@ -323,7 +256,7 @@ struct ImportedEndpoints {
         Self.name(baseName ?? service.service.name, from: export.cluster)
         + "-\(kind.name)-\(isHidden ? "x" : "")"
       let endpoints = all.filter { kind == Kind(family: $0.address.family, ports: $0.ports) }
-      out += division.divide(endpoints, prefix: prefix, address: \.address)
+      out += planner.reader.divide(endpoints, prefix: prefix, address: \.address)
         .map { Part(key: $0, family: kind.family, ports: kind.ports, endpoints: $1) }
     }
     return out

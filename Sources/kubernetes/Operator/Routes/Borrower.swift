@@ -1,0 +1,118 @@
+internal import Base
+internal import Kubernetes
+internal import Slices
+
+/// A user's Service or a stand-in that gets the endpoints of other clusters, with the facts that decide its `Delivery`.
+struct Borrower {
+  /// What the cluster and the Service's namespace are like.
+  struct Platform {
+    var path: RemotePath
+    /// True if Cilium translates ClusterIPs, which it does before a node agent sees the packet.
+    var isProxyReplaced: Bool
+    /// True if the namespace has the slice's label. Feeds pass on only the diversions and doors of such namespaces.
+    var isLabelled: Bool
+    var hasIstio: Bool
+    var allAgentsReadTables: Bool
+    var hasKubeProxy: Bool
+
+    init(_ slice: SliceView, _ reader: ServiceReader) {
+      let key = ObjectKey(namespace: ClusterDNSPlanner.namespace, name: "cilium-config")
+      let mode = reader[ObjectID(.configMaps, key)]?.json.at("data", "kube-proxy-replacement")
+      let labels = reader.namespace?.labels ?? [:]
+      path = RemotePath(slice, reader.configuration.dataPath)
+      isProxyReplaced = mode == "true" || mode == "strict"
+      isLabelled = labels[ObjectNames.slice] == slice.name
+      hasIstio = labels["istio-injection"] == "enabled" || labels["istio.io/rev"] != nil
+      (allAgentsReadTables, hasKubeProxy) = (reader.allAgentsReadTables, reader.hasKubeProxy)
+    }
+  }
+
+  /// The Service's own Pods that serve one port. Terminating Pods do so while none is ready.
+  struct Pods {
+    enum State { case ready, terminating, none }
+
+    let state: State
+    /// Ascending.
+    let targets: [IPEndpoint]
+
+    init(of port: ServicePort, in slices: [K8s.EndpointSlice]) {
+      func targets(where isWanted: (K8s.EndpointSlice.Endpoint) -> Bool) -> [IPEndpoint] {
+        let found = slices.flatMap { slice -> [IPEndpoint] in
+          guard let number = slice.port(named: port.name)?.number.flatMap(UInt16.init(exactly:))
+          else { return [] }
+          return slice.endpoints.filter(isWanted).compactMap(\.address).map {
+            IPEndpoint($0, port: number)
+          }
+        }
+        return Set(found).sorted()
+      }
+      let ready = targets(where: \.isReady)
+      self.targets = ready.isEmpty ? targets(where: \.isDraining) : ready
+      state = !ready.isEmpty ? .ready : self.targets.isEmpty ? .none : .terminating
+    }
+  }
+
+  let service: K8s.Service
+  let imported: ServiceImport
+  let slice: SliceView
+  let reader: ServiceReader
+  /// True if the Service's own Pods are not known yet. Nothing is listed in their place.
+  let awaitsPods: Bool
+  let platform: Platform
+  let ports: [ServicePort]
+  /// One for each of `ports`.
+  let pods: [Pods]
+  /// The Service's own endpoints as kube-proxy sees them. The export may be absent, and omits Pods that opt out.
+  let endpoints: [ServiceEndpoint]
+  /// The exports of other clusters, with the endpoints in the Service's families.
+  let remote: [ServiceExport]
+  let door: FrontDoor
+  let delivery: Delivery
+
+  init(
+    _ service: K8s.Service, _ imported: ServiceImport, in slice: SliceView, _ reader: ServiceReader,
+    awaitsPods: Bool
+  ) {
+    (self.service, self.imported, self.slice) = (service, imported, slice)
+    (self.reader, self.awaitsPods) = (reader, awaitsPods)
+    ports = service.ports.prefix(ServiceExport.portLimit).map {
+      ServicePort(
+        name: $0.name, port: $0.number ?? 0,
+        transport: TransportProtocol(rawValue: $0.transport) ?? .tcp,
+        appProtocol: $0.appProtocol ?? "")
+    }
+    let (slices, families) = (reader.ownEndpointSlices, service.ipFamilies)
+    pods = ports.map { Pods(of: $0, in: slices) }
+    endpoints = Self.endpoints(slices)
+    remote = imported.exports.filter { $0.cluster != reader.cluster }.map {
+      var export = $0
+      let usable = export.endpoints.filter {
+        families.isEmpty || families.contains($0.address.family)
+      }
+      if usable.count < export.endpoints.count { export.endpoints = usable }
+      return export
+    }
+    platform = Platform(slice, reader)
+    door = FrontDoor(of: service, in: slice, on: platform)
+    delivery = Delivery(
+      service, on: platform, hasDoor: door == .open,
+      hasOwnPods: pods.allSatisfy { $0.state != .none })
+  }
+
+  var affinitySeconds: Int? { service.clientIPAffinitySeconds }
+  var hasServingPod: Bool { endpoints.contains(where: \.ready) }
+
+  private static func endpoints(_ slices: [K8s.EndpointSlice]) -> [ServiceEndpoint] {
+    var out: [IPAddress: ServiceEndpoint] = [:]
+    for item in slices.flatMap(\.endpoints) {
+      guard let address = item.address, out[address]?.ready != true else { continue }
+      out[address] = ServiceEndpoint(
+        address: address, hostname: item.hostname ?? "", ready: item.isReady,
+        isTerminating: !item.isReady && item.isDraining)
+    }
+    if !out.values.contains(where: \.ready) {
+      for (address, endpoint) in out where endpoint.isTerminating { out[address]?.ready = true }
+    }
+    return out.values.sorted { $0.address < $1.address }
+  }
+}

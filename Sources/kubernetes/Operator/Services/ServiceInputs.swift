@@ -1,0 +1,167 @@
+internal import Base
+internal import Kubernetes
+internal import Slices
+
+/// What is derived once for the plans of all services. Plans get a field from a `ServiceReader`, so a new field needs no
+/// other code than `ServiceInputs.set`.
+struct ServiceFacts: Sendable {
+  /// The slice of each namespace that takes part.
+  var namespaces: [String: String] = [:]
+  /// The same without the namespaces that get no imports yet.
+  var importing: [String: String] = [:]
+  /// The values of `importing`.
+  var importedSlices: Set<String> = []
+  /// The address families of this cluster's Services.
+  var families: Set<IPAddress.Family> = []
+  /// The address family of endpoints, keyed by slice.
+  var sliceFamilies: [String: IPAddress.Family] = [:]
+  /// The names of the Pods that take part in no slice, keyed by namespace.
+  var optedOut: [String: Set<String>] = [:]
+  var restores: [String: Restores.Restore] = [:]
+  var schema = MCSSchema()
+  var completeTypes: Set<ResourceType> = []
+  var unservedTypes: Set<ResourceType> = []
+  /// False while some node agent may not read NodeTables, which have the front doors.
+  var allAgentsReadTables = true
+  /// See `WrittenNetworks.hasKubeProxy`.
+  var hasKubeProxy = false
+  /// See `Departures.services`.
+  var departing: [ServiceName: Bool] = [:]
+  /// The reasons why the controller does not export services.
+  var refusals: [ServiceName: String] = [:]
+  /// See `GatewayEndpoints.targets`.
+  var gatewayTargets: [GatewayImport.Key: [IPEndpoint]] = [:]
+}
+
+/// The inputs of the services' plans, with an index of which plan has read which input. A plan becomes stale when one of
+/// them changes.
+struct ServiceInputs: Sendable {
+  /// One input. It is a hash to save memory; a collision only causes one more plan.
+  struct Read: Hashable, Sendable {
+    private let hash: Int
+
+    init(_ source: some Hashable, _ key: some Hashable = 0) {
+      var hasher = Hasher()
+      hasher.combine(source)
+      hasher.combine(key)
+      hash = hasher.finalize()
+    }
+  }
+
+  /// The inputs that are neither objects nor `ServiceFacts`.
+  enum Source: Hashable { case slice, allSlices, reachability }
+  /// The controller runs between the two steps of a plan.
+  enum Step: Hashable, CaseIterable, Sendable { case export, objects }
+
+  private struct Plan: Hashable, Sendable {
+    var service: ServiceName
+    var step: Step
+  }
+
+  /// The services to plan again.
+  var stale: Set<ServiceName> = []
+  private(set) var facts = ServiceFacts()
+  private(set) var index: ServiceIndex
+  /// The reachable clusters, keyed by slice.
+  private(set) var reachability: [String: Reachability] = [:]
+  private var aliases: [String: [ServiceAlias]] = [:]
+  private var reads: [Plan: Set<Read>] = [:]
+  private var readers: [Read: Set<Plan>] = [:]
+  /// The wall-clock milliseconds at which plans change by themselves.
+  private var deadlines: [ServiceName: UInt64] = [:]
+
+  init(_ index: ServiceIndex) { self.index = index }
+
+  // MARK: Changes
+
+  mutating func set<Fact: Equatable>(_ path: WritableKeyPath<ServiceFacts, Fact>, to new: Fact) {
+    if exchange(&facts[keyPath: path], with: new) != new { invalidate(Read(path)) }
+  }
+
+  mutating func set<Key, Fact: Equatable>(
+    _ path: WritableKeyPath<ServiceFacts, [Key: Fact]>, to new: [Key: Fact]
+  ) {
+    let old = exchange(&facts[keyPath: path], with: new)
+    guard old != new else { return }
+    invalidate(Read(path))
+    for key in Set(old.keys).union(new.keys) where old[key] != new[key] {
+      invalidate(Read(path, key))
+    }
+  }
+
+  mutating func follow(_ changed: Changes<ObjectID>, in objects: ClusterObjects) {
+    let (complete, before) = (Set(objects.types.filter(objects.isComplete)), facts.completeTypes)
+    set(\.completeTypes, to: complete)
+    set(\.unservedTypes, to: objects.unserved)
+    // The changes of the list that has completed a store may come only with the next pass.
+    guard case .only(let ids) = changed, complete == before else {
+      index = ServiceIndex(objects, exports: index.exports, imports: index.imports)
+      return stale.formUnion(index.services + reads.keys.map(\.service))
+    }
+    stale.formUnion(index.update(ids, in: objects))
+    for id in ids { invalidate(Read(id)) }
+  }
+
+  /// - Parameter change: `nil` if the whole view may have changed.
+  mutating func follow(_ view: ClustersetView, _ change: ViewChange?) {
+    // A service gains an alias when another service gives it up.
+    let previous = exchange(&aliases, with: view.slices.mapValues(\.aliases))
+    for (slice, current) in aliases where current != previous[slice] {
+      stale.formUnion(Set(current).symmetricDifference(previous[slice] ?? []).map(\.service))
+    }
+    for slice in change?.slices ?? Set(previous.keys).union(aliases.keys) {
+      invalidate(Read(Source.slice, slice))
+      invalidate(Read(Source.allSlices))
+      stale.formUnion(view.slices[slice]?.services.map(\.service) ?? [])
+    }
+    stale.formUnion(change?.services.values.flatMap { $0 } ?? [])
+  }
+
+  mutating func follow(_ next: [String: Reachability], _ view: ClustersetView) {
+    let previous = exchange(&reachability, with: next)
+    for name in Set(previous.keys).union(next.keys) where previous[name] != next[name] {
+      // Stale clusters show in an import's status.
+      if let old = previous[name], let new = next[name], old.stale == new.stale,
+        let services = view.slices[name].flatMap({ new.changes(since: old, in: $0) })
+      {
+        stale.formUnion(services)
+      } else {
+        invalidate(Read(Source.reachability, name))
+      }
+    }
+  }
+
+  mutating func advance(to now: WallTime) {
+    stale.formUnion(deadlines.filter { $0.value <= now.milliseconds }.keys)
+  }
+
+  /// Returns the time until the next deadline.
+  func delay(from now: WallTime) -> Duration? {
+    deadlines.values.min().map { .milliseconds($0 - min($0, now.milliseconds)) }
+  }
+
+  private mutating func invalidate(_ read: Read) {
+    for plan in readers[read] ?? [] { stale.insert(plan.service) }
+  }
+
+  // MARK: Reads
+
+  /// Stores what one step of a plan has read. A service that no longer exists is forgotten.
+  mutating func record(_ reader: ServiceReader, of step: Step) {
+    let (service, exists) = (reader.service, reader.exists)
+    replace(reader.reads, of: Plan(service: service, step: step))
+    guard step == .objects else { return }
+    deadlines[service] = reader.deadline
+    guard reader.deadline == nil, !exists else { return }
+    for step in Step.allCases { replace([], of: Plan(service: service, step: step)) }
+  }
+
+  private mutating func replace(_ new: Set<Read>, of plan: Plan) {
+    let old = exchange(&reads[plan], with: new.isEmpty ? nil : new) ?? []
+    for read in new.subtracting(old) { readers[read, default: []].insert(plan) }
+    for read in old.subtracting(new) {
+      readers[read]?.remove(plan)
+      if readers[read]?.isEmpty == true { readers[read] = nil }
+    }
+  }
+}
