@@ -50,6 +50,27 @@ import Testing
     #expect(try tiers(order: [.cluster("c"), .local], reachable: ["b"]) == ["a"])
   }
 
+  /// `b` exports `http:80`, and `c` exports 8080. Without a name of its own, the cluster has a stand-in.
+  @Test(
+    arguments: [
+      (nil, "http", true), ("http", "http", true), ("web", "web", true), ("", "http", false),
+      ("http", "web", false),
+    ] as [(String?, String, Bool)])
+  func aPortThatMatchesByNameFailsOver(own: String?, nameInC: String, failsOver: Bool) throws {
+    let kind = RouteWorld.Kind(
+      name: "web", spec: own.map { ["ports": [["name": .string($0), "port": 80]]] },
+      annotations: [ObjectNames.span: "true"], ports: [ServicePort(name: "http", port: 80)],
+      portsOfC: [ServicePort(name: nameInC, port: 8080)], isExported: false)
+    var world = try RouteWorld(.agents, [kind])
+    world.setPods(.none, of: 0)
+    try world.settle(for: 20)
+    let plan = try #require(try world.plans["node without b"])
+    let silent = TransportEndpoint(try #require(IPEndpoint("10.11.33.1:80")), .tcp)
+    #expect(
+      plan.failover.targets(for: silent)?.map(\.description)
+        == (failsOver ? ["10.11.49.1:8080"] : nil))
+  }
+
   @Test func nodesMayProbeUnlessThePolicyKnowsBetter() throws {
     func probed(isDiverted: Bool = true, _ change: (inout ServiceExport, inout SliceView) -> Void)
       throws -> [Bool]

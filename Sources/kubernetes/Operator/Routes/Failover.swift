@@ -43,9 +43,30 @@ struct Failover: Equatable, Sendable {
 }
 
 extension RoutePlanner {
-  /// Returns one for each port.
-  func failovers(matching rule: PortMatch) -> [Failover] {
-    signed.ports.map { failover(for: $0, offers(for: $0, among: signed.exports, matching: rule)) }
+  /// Returns one for each port of the import, and for each port of the ordinary name that has other exporters.
+  ///
+  /// A node sees only the endpoint that kube-proxy has chosen, and not the name that was called. So where the ordinary name
+  /// has more exporters for a port than the import, both names fail over to those.
+  func failovers(borrowed: [ServicePort]) -> [Failover] {
+    var groups = signed.ports.map {
+      (port: $0, offers: offers(for: $0, among: signed.exports, matching: .number))
+    }
+    func includes(_ all: [Route.Offer], _ some: [Route.Offer]) -> Bool {
+      some.allSatisfy { one in
+        all.contains { $0.port == one.port && $0.export.cluster == one.export.cluster }
+      }
+    }
+    for port in borrowed {
+      let found = offers(for: port, among: signed.exports, matching: .numberOrName)
+      guard let first = found.first, !groups.contains(where: { includes($0.offers, found) })
+      else { continue }
+      if let index = groups.firstIndex(where: { includes(found, $0.offers) }) {
+        groups[index].offers = found
+      } else {
+        groups.append((first.port, found))
+      }
+    }
+    return groups.map { failover(for: $0.port, $0.offers) }
   }
 
   private func failover(for port: ServicePort, _ offers: [Route.Offer]) -> Failover {

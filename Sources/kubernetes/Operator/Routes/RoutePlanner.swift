@@ -44,7 +44,8 @@ struct RoutePlanner {
   func routes(borrower: Borrower?) -> ServiceRoutes {
     var out = importRoutes
     if path == .nodes, signed.type == .clusterSetIP {
-      out.failovers = failovers(matching: .number)
+      let isBorrowed = borrower?.delivery.rules.chooser == .proxy
+      out.failovers = failovers(borrowed: isBorrowed ? borrower?.ports ?? [] : [])
     }
     guard let borrower else { return out }
     let ordinary = ordinaryRoutes(borrower)
@@ -55,16 +56,18 @@ struct RoutePlanner {
     return out
   }
 
+  /// The exports' ports whose number the import lacks, because it has an older port of that name.
+  private var renumberedPorts: [ServicePort] {
+    var taken = Set(service.ports.map(\.key))
+    return service.exports.flatMap(\.ports).filter { taken.insert($0.key).inserted }
+  }
+
   /// The routes of the import alone.
   var importRoutes: ServiceRoutes {
-    var taken = Set(service.ports.map(\.key))
-    let renumbered = (slice.dns.ordinaryNames ? service.exports : []).flatMap(\.ports).filter {
-      taken.insert($0.key).inserted
-    }
     let preferred = service.sessionAffinity == .none ? [] : reader.listedAsReady
     // Exporters are selected for each port. So a port that only a remote cluster exports is reached there, even if this
     // cluster exports other ports.
-    let routes = (service.ports + renumbered).map { port in
+    let routes = (service.ports + (slice.dns.ordinaryNames ? renumberedPorts : [])).map { port in
       let offers = offers(for: port, among: service.exports, matching: .number)
       return Route(
         port: port, offers: offers, selection: select(among: offers.map(\.export)),
