@@ -81,7 +81,7 @@ let folders: [String: Set<String>] = [
     "CBoringGCM", "CIPsecMB", "CNode", "Connections", "ConnectionsIO", "COpenSSL", "Netlink",
     "NetlinkIO", "NodeHost",
     "NodeObjects",
-    "Nodes", "Standalone",
+    "Nodes", "Rulesets", "Standalone",
     "Tunnel", "TunnelIO",
   ],
   "kubernetes": ["Feeds", "Kubernetes", "KubernetesIO", "Operator"],
@@ -186,7 +186,8 @@ let package = Package(
     core("Membership", ["Base"], computes: true),
     core("SetReconciliation", ["Base"], computes: true),
     core("Replication", ["Base", "SetReconciliation"], computes: true),
-    core("Slices", ["Base", "Replication"]),
+    core("Rulesets", ["Base"], computes: true),
+    core("Slices", ["Base", "Replication", "Rulesets"]),
     core("Planning", ["Base", "Replication", "Slices"]),
     core("Naming", ["Base", "Slices"], computes: true),
     core("Tunnel", ["Base"], computes: true),
@@ -198,11 +199,11 @@ let package = Package(
         "Slices", "Tunnel",
       ]),
     core("Installer", ["Base", "Kubernetes", "Operator", "Slices"]),
-    core("Netlink", ["Base"]),
-    core("Connections", ["Base", "Netlink", "Slices"], computes: true),
-    core("Standalone", ["Base", "Controller", "Slices"]),
+    core("Netlink", ["Base", "Rulesets"]),
+    core("Connections", ["Base", "Netlink", "Rulesets", "Slices"], computes: true),
+    core("Standalone", ["Base", "Controller", "Rulesets", "Slices"]),
     core("NodeObjects", ["Base", "Kubernetes", "Slices"]),
-    core("Nodes", ["Base", "Kubernetes", "Netlink", "NodeObjects", "Slices"]),
+    core("Nodes", ["Base", "Kubernetes", "Netlink", "NodeObjects", "Rulesets", "Slices"]),
     core(
       "Peer", ["Base", "Membership", "Replication", "SetReconciliation", "Slices"], computes: true),
     core(
@@ -226,7 +227,7 @@ let package = Package(
     // The adapters. X decides, XIO does.
     adapter("POSIX", ["Base"], []),
     adapter("SlicesIO", ["Base", "POSIX", "Slices"], []),
-    adapter("NetlinkIO", ["Base", "Netlink", "POSIX"], []),
+    adapter("NetlinkIO", ["Base", "Netlink", "POSIX", "Rulesets"], []),
     adapter(
       "ConnectionsIO", ["Base", "Connections", "Netlink", "NetlinkIO", "POSIX", "Slices"], []),
     adapter(
@@ -316,7 +317,8 @@ let package = Package(
         "API", "Base", "Connections", "ConnectionsIO", "Controller", "Diagnosis", "DiagnosisIO",
         "Feeds", "Host", "Identity", "Kubernetes", "KubernetesIO", "Membership", "Naming",
         "Netlink", "NetlinkIO", "Nodes", "Operator", "Peer", "PeerIO", "Planning", "POSIX",
-        "Replication", "SetReconciliation", "Slices", "SlicesIO", "Sockets", "Standalone", "Tunnel",
+        "Replication", "Rulesets", "SetReconciliation", "Slices", "SlicesIO", "Sockets",
+        "Standalone", "Tunnel",
         "TunnelIO", "Wire",
       ],
       [
@@ -387,7 +389,7 @@ let package = Package(
       name: "starling-node",
       dependencies: [
         "Base", "Connections", "ConnectionsIO", "Netlink", "NetlinkIO", "NodeHost", "NodeObjects",
-        "Nodes", "POSIX", "Slices", "SlicesIO",
+        "Nodes", "POSIX", "Rulesets", "Slices", "SlicesIO",
       ],
       swiftSettings: settings, linkerSettings: nodeExecutable),
     .executableTarget(
@@ -433,7 +435,7 @@ let package = Package(
       "Slices",
       [
         "Base", "Controller", "Diagnosis", "Migration", "Naming", "Operator", "Planning",
-        "Replication", "Standalone", "Tunnel",
+        "Replication", "Rulesets", "Standalone", "Tunnel",
       ]),
     tests("Naming", ["Base", "Slices"]),
     tests(
@@ -445,7 +447,8 @@ let package = Package(
       "Operator",
       [
         "Base", "Connections", "Controller", "Kubernetes", "Membership", "Naming", "Netlink",
-        "NodeObjects", "Nodes", "Peer", "Planning", "Replication", "Slices", "Standalone", "Tunnel",
+        "NodeObjects", "Nodes", "Peer", "Planning", "Replication", "Rulesets", "Slices",
+        "Standalone", "Tunnel",
       ]),
     tests("Installer", ["Base", "Kubernetes", "Operator", "Slices"]),
     tests("InstallerIO", ["Base", "Installer", "Kubernetes"]),
@@ -456,8 +459,11 @@ let package = Package(
         "Base", "Connections", "Kubernetes", "Nodes", "Operator", "Planning", "Replication",
         "Slices", "Tunnel",
       ]),
-    tests("Standalone", ["Base", "Controller", "Netlink", "Planning", "Replication", "Slices"]),
-    tests("Nodes", ["Base", "Kubernetes", "Netlink", "NodeObjects", "Slices"]),
+    tests(
+      "Standalone",
+      ["Base", "Controller", "Netlink", "Planning", "Replication", "Rulesets", "Slices"]),
+    tests("Rulesets", ["Base"]),
+    tests("Nodes", ["Base", "Kubernetes", "Netlink", "NodeObjects", "Rulesets", "Slices"]),
     tests(
       "Peer",
       ["Base", "Membership", "Replication", "SetReconciliation", "Simulator", "Slices"],

@@ -7,7 +7,7 @@ import Testing
     "Base", "Connections", "Controller", "Diagnosis", "Installer", "Kubernetes", "Membership",
     "Migration",
     "Naming", "Netlink", "NodeObjects", "Nodes", "Operator", "Peer", "Planning", "Replication",
-    "SetReconciliation", "Slices", "Standalone", "Tunnel",
+    "Rulesets", "SetReconciliation", "Slices", "Standalone", "Tunnel",
   ]
 
   private struct Source {

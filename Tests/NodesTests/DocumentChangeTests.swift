@@ -1,6 +1,7 @@
 import Base
 import Netlink
 import NodeObjects
+import Rulesets
 import Slices
 import Testing
 
@@ -44,6 +45,14 @@ import Testing
     NodePlan(try NodeDocument(json), nodeMTU: 1_500, dead: [:], stranded: stranded, attachments: [])
   }
 
+  /// Returns the chains that an edit refills; `nil` if the table is replaced or stays.
+  private func refilled(_ new: DiversionRules, after old: DiversionRules) -> [String]? {
+    guard case .edit(let edit)? = new.table(lease).changes(from: old.table(lease)) else {
+      return nil
+    }
+    return edit.chains.map(\.new.name)
+  }
+
   @Test func aMovedAddressChangesOnlyItsOwnEntries() throws {
     let (old, new) = (try plan(json()), try plan(json(moved: 8)))
     #expect(
@@ -52,14 +61,13 @@ import Testing
         "route del 10.11.17.7/32 proto 83",
       ])
     #expect(
-      new.accessRules.text(after: old.accessRules) == """
+      new.accessRules.changes(from: old.accessRules)?.script == """
         delete element inet starling-access outbound/blue/ip/to { 10.11.32.7 }
         add element inet starling-access outbound/blue/ip/to { 10.11.32.8 : jump outbound/blue/ip/0 }
 
         """)
-    #expect(
-      new.diversionRules.chains(after: old.diversionRules)?.now.map(\.name) == ["borrowed-0-blue"])
-    #expect(new.rules == old.rules && new.accessRules.text(after: new.accessRules).isEmpty)
+    #expect(refilled(new.diversionRules, after: old.diversionRules) == ["borrowed-0-blue"])
+    #expect(new.rules == old.rules && new.accessRules.changes(from: new.accessRules) == nil)
   }
 
   @Test func aRouteThatAnotherNodeStillClaimsStays() throws {
@@ -71,19 +79,13 @@ import Testing
     #expect(!commands.contains { $0.hasPrefix("route del") })
   }
 
-  @Test func refilledChainsGiveTheSameTableAsAWholeOne() throws {
+  @Test func changedCallersRefillTheirChain() throws {
     let old = try plan(json()).diversionRules
-    let others = [
-      try plan(json(moved: 8, sources: ["10.100.0.3"])), try plan(json(), stranded: ["blue"]),
-    ]
-    for new in others.map(\.diversionRules) {
-      let changed = try #require(new.chains(after: old)).now
-      let refilled = old.table(lease).chains.map { chain in
-        changed.first { $0.name == chain.name } ?? chain
-      }
-      #expect(refilled == new.table(lease).chains && refilled != old.table(lease).chains)
-    }
-    #expect(DiversionRules().chains(after: old) == nil)
+    let moved = try plan(json(moved: 8, sources: ["10.100.0.3"])).diversionRules
+    #expect(refilled(moved, after: old) == ["borrowed-0-blue", "from-pods"])
+    #expect(
+      refilled(try plan(json(), stranded: ["blue"]).diversionRules, after: old) == ["from-pods"])
+    #expect(refilled(DiversionRules(), after: old) == nil)
   }
 
   @Test func theReaderAgreesWithTheParserOnEveryText() throws {

@@ -1,6 +1,7 @@
 import Base
 import Kubernetes
 import NodeObjects
+import Rulesets
 import Testing
 
 @testable import Nodes
@@ -141,7 +142,7 @@ import Testing
       slice: "blue", address: try #require(IPAddress("10.11.20.5")),
       cidr: try #require(IPPrefix("10.11.0.0/16")), mtu: 1420)
     func rules(_ attachments: [Nodes.Attachment]) -> String {
-      NodePlan(document, nodeMTU: 1500, dead: [:], attachments: attachments).rules
+      NodePlan(document, nodeMTU: 1500, dead: [:], attachments: attachments).rules.script
     }
     #expect(rules([attachment]).contains("10.11.16.77 : 10.11.20.5"))
     #expect(rules([]).contains("10.11.16.77 : 10.100.0.3"))

@@ -1,6 +1,7 @@
 import Base
 import Kubernetes
 import NodeObjects
+import Rulesets
 import Testing
 
 @testable import Nodes
@@ -45,14 +46,14 @@ import Testing
       "fd11:11:0:1000::4e : fd64::3", "fd64::3 . tcp . 80", "snat ip6 to fd11:11:0:1000::28",
       "meta l4proto icmpv6", "size set 1360", "size set 1380", "snat ip to 10.11.16.40",
     ] {
-      #expect(plan.rules.contains(rule), "\(rule)")
+      #expect(plan.rules.script.contains(rule), "\(rule)")
     }
   }
 
   @Test func withoutIPv6TheOthersAreServed() throws {
     let plan = try plan([v4, v6], withoutIPv6: "off")
     #expect(plan.unserved == ["red": "off"])
-    #expect(!plan.usesIPv6 && !plan.rules.contains("red"))
+    #expect(!plan.usesIPv6 && !plan.rules.script.contains("red"))
     #expect(plan.routing.items.allSatisfy { $0.deviceName == "sx-blue" })
     #expect(plan.link.host.routes.map(\.destination.description) == ["10.11.0.0/16"])
     #expect(plan.link.host.addresses.allSatisfy { $0.family == .v4 })

@@ -1,6 +1,7 @@
 import Base
 import Netlink
 import NodeObjects
+import Rulesets
 import Testing
 
 @testable import Nodes

@@ -2,6 +2,7 @@ import Base
 import Kubernetes
 import Netlink
 import NodeObjects
+import Rulesets
 import Testing
 
 @testable import Nodes
@@ -173,8 +174,8 @@ import Testing
   }
 
   @Test func rulesLetPassWhatIsNamedOnly() throws {
-    let rules = try plan().rules
-    #expect(rules.contains("priority filter; policy drop"))
+    let rules = try plan().rules.script
+    #expect(rules.contains("priority 0; policy drop"))
     #expect(rules.contains("10.11.16.78 : 10.100.0.3"))
     #expect(rules.contains("10.100.0.3 . tcp . 80"))
     #expect(rules.contains("size set 1380"))
@@ -186,8 +187,8 @@ import Testing
     #expect(rules.contains("meta nfproto ipv4 meta l4proto != tcp reject"))
     let pod = NodePlan(try document("pod"), nodeMTU: 1400, dead: [:], attachments: [])
     #expect(pod.mtu == ["blue": 1350])
-    #expect(pod.rules.contains("iifname . ip saddr @pods-blue"))
-    #expect(pod.rules.contains("10.11.0.0/16 meta l4proto != tcp reject"))
+    #expect(pod.rules.script.contains("iifname . ip saddr @pods-blue"))
+    #expect(pod.rules.script.contains("10.11.0.0/16 meta l4proto != tcp reject"))
   }
 
   @Test func brokenDocumentsAreRefused() throws {

@@ -5,6 +5,7 @@ import NodeObjects
 import Nodes
 import Planning
 import Replication
+import Rulesets
 import Slices
 import Testing
 
@@ -31,9 +32,9 @@ import Testing
       var document = try #require(try large.world.document(of: .node(node)))
       nodes = Set(document.slices.flatMap(\.nodes))
       diversions = Set(document.slices.flatMap(\.diversions))
-      filter = NodePlan(document, nodeMTU: 1_500, dead: [:], attachments: []).accessRules.text
+      filter = NodePlan(document, nodeMTU: 1_500, dead: [:], attachments: []).accessRules.script
       for index in document.slices.indices { document.slices[index].access?.waiting = [] }
-      permits = NodePlan(document, nodeMTU: 1_500, dead: [:], attachments: []).accessRules.text
+      permits = NodePlan(document, nodeMTU: 1_500, dead: [:], attachments: []).accessRules.script
     }
   }
 

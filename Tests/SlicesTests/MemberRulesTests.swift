@@ -63,7 +63,7 @@ import Testing
       MemberSource(target: ip("10.100.0.2"), address: ip("192.0.2.1")),
       MemberSource(target: ip("fd64::2"), address: ip("10.11.16.77")),
       MemberSource(target: ip("10.100.0.3"), address: ip("10.11.16.78"), peers: [ip("fd11::1")]))
-    #expect(rules.collections.isEmpty && rules.translation("").isEmpty)
+    #expect(rules.sets.isEmpty && rules.translation("").isEmpty)
   }
 
   @Test func membersOfOneServiceAtOneAddressSendFromTheFirst() throws {

@@ -1,6 +1,7 @@
 import Base
 import Naming
 import Replication
+import Rulesets
 import Slices
 import Standalone
 import Testing
@@ -142,8 +143,8 @@ import Testing
     func rules(_ target: String, _ ports: [ServicePort]) throws -> [String] {
       let rules = EndpointRules(
         slice: "blue", blocks: [block], [(address, try #require(IPAddress(target)), ports)])
-      #expect(rules.tracking.isEmpty == !rules.collections.contains { $0.head == "map zone-blue" })
-      return rules.collections.flatMap { $0.lines + $0.elements }
+      #expect(rules.tracking.isEmpty == !rules.sets.contains { $0.name == "zone-blue" })
+      return rules.sets.flatMap { [$0.name] + ($0.elements ?? []).map(\.description) }
     }
     let dns = ServicePort(port: 53, transport: .udp)
     let all = try [
@@ -153,8 +154,9 @@ import Testing
     #expect(Set(all.compactMap(\.last)).count == 4)
     #expect(try !rules("10.100.0.2", [ServicePort(port: 80)]).contains { $0.contains("zone") })
     let endpoints: [EndpointRules.Endpoint] = [(address, address, []), (address, address, [dns])]
-    let sets = EndpointRules(slice: "blue", blocks: [block], endpoints).collections[1...2]
-    #expect(sets.map(\.elements) == [["10.11.16.9 . udp . 53"], ["10.11.16.9"]])
+    let sets = EndpointRules(slice: "blue", blocks: [block], endpoints).sets[1...2]
+    #expect(
+      sets.map { $0.elements?.map(\.description) } == [["10.11.16.9 . udp . 53"], ["10.11.16.9"]])
   }
 
   @Test func publicationKeepsItsAge() throws {

@@ -1,4 +1,5 @@
 import Base
+import Rulesets
 import Slices
 import Standalone
 import Testing
@@ -68,7 +69,7 @@ import Testing
     for access in [AccessFilter(["enforced": true]), nil] {
       blue.access = access
       #expect(kernel.load([blue], &loader) == nil)
-      #expect(kernel.loaded.last == HostSliceRules.access([blue]).text)
+      #expect(kernel.loaded.last == HostSliceRules.tables([blue])[1].script)
       #expect(loader.inForce == ["blue": blue])
     }
     loader.forget()
@@ -127,21 +128,21 @@ import Testing
       blue.endpoints.sort { $0.address < $1.address }
       blue.sources = Set(blue.endpoints.map(\.target)).sorted()
       blue.findMembers(in: nil, withdrawn: []) { $0.value == 0xc0a8_0000 }
-      let (rules, before) = parts(of: HostSliceRules.ownScript([old]))
+      let (former, table) = (HostSliceRules.tables([old])[0], HostSliceRules.tables([blue])[0])
+      let (rules, before) = parts(of: former.script)
       var elements = before
-      let wanted = parts(of: HostSliceRules.ownScript([blue]))
-      guard let edits = HostSliceRules.edits(from: [old], to: [blue]) else {
-        #expect(rules != wanted.rules)
-        continue
-      }
+      let wanted = parts(of: table.script)
+      guard rules == wanted.rules else { continue }
+      let edits = table.changes(from: former)?.script ?? ""
       for words in edits.split(separator: "\n").map({ $0.split(separator: " ") }) {
+        try #require(words[1] == "element")
         for item in items(words).map({ "\(words[4]) \($0)" }) {
           let present = elements.first { $0 == item || $0.hasPrefix("\(item) : ") }
           #expect((present == nil) == (words[0] == "add"))
           if let present { elements.remove(present) } else { elements.insert(item) }
         }
       }
-      #expect(rules == wanted.rules && elements == wanted.elements)
+      #expect(elements == wanted.elements)
       edited += 1
     }
     #expect(edited > 200)

@@ -5,7 +5,7 @@ internal import Standalone
 
 /// The packet rules of a slice in the kernel of a node or a host.
 struct LoadedRules: CustomStringConvertible {
-  /// An `AccessFilter`, evaluated as `AccessScript` does it. The simulated access rules name no ports.
+  /// An `AccessFilter`, evaluated as `AccessTable` does it. The simulated access rules name no ports.
   struct Filter {
     struct Permit {
       var rule: String

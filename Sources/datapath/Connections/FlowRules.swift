@@ -1,5 +1,6 @@
 internal import Base
 public import Netlink
+public import Rulesets
 public import Slices
 
 /// The packet rules that copy the first packets of connections to `PacketLog`. They decide nothing, and have a table of
@@ -7,7 +8,6 @@ public import Slices
 public enum FlowRules {
   /// The table's name, in the family `inet`.
   public static let tableName = "starling-flows"
-  private static let table = "inet \(tableName)"
   private static let log = "log group \(PacketLog.group)"
 
   /// The `SO_PRIORITY` of the peer's own probes, which are not counted.
@@ -15,16 +15,16 @@ public enum FlowRules {
   private static let probes = "meta priority 0:\(String(probePriority, radix: 16)) accept"
 
   /// Deletes the table, also if it is missing.
-  public static let removal = "table \(table)\ndelete table \(table)\n"
+  public static let removal = TextTable(tableName).removal
 
-  /// Returns the input for `nft -f -` where the slices' devices are.
+  /// Returns the table for the network namespace where the slices' devices are.
   ///
   /// A call is copied when its destination is translated, before routes and filters, and its answer after all filters. Both then have the caller's real
   /// address and the server's slice address.
   ///
   /// - Parameter hasPrograms: true if programs in this network namespace are callers too.
-  public static func script(_ borders: [SliceBorder], hasPrograms: Bool) -> String {
-    guard !borders.isEmpty else { return removal }
+  public static func table(_ borders: [SliceBorder], hasPrograms: Bool) -> TextTable {
+    guard !borders.isEmpty else { return TextTable(tableName) }
     var (calls, answers) = ([String](), [String]())
     for family in Set(borders.map(\.cidr.network.family)).sorted() {
       let own = borders.filter { $0.cidr.network.family == family }
@@ -44,16 +44,13 @@ public enum FlowRules {
       "tcp flags & (syn | ack) == syn \(log)", "ct status confirmed accept",
       "meta l4proto { udp, sctp } \(log)",
     ]
-    let hooks =
-      [("prerouting", -90, calls), ("postrouting", 90, answers)]
-      + (hasPrograms ? [("output", -90, [probes] + calls), ("input", 90, answers)] : [])
-    let chains = hooks.map { hook, priority, rules -> [String] in
-      let head = "chain \(hook) { type filter hook \(hook) priority \(priority); policy accept;"
-      return [head, "ct status assured accept"] + rules + ["}"]
+    let hooks: [(ChainHook, Int32, [String])] =
+      [(.prerouting, -90, calls), (.postrouting, 90, answers)]
+      + (hasPrograms ? [(.output, -90, [probes] + calls), (.input, 90, answers)] : [])
+    let chains = hooks.map {
+      TextTable.Chain($0.name, .filter, $0, priority: $1, rules: ["ct status assured accept"] + $2)
     }
-    let lines =
-      ["table \(table) {", "chain first {"] + first + ["}"] + chains.joined() + ["}", ""]
-    return removal + lines.joined(separator: "\n")
+    return TextTable(tableName, chains: [TextTable.Chain("first", rules: first)] + chains)
   }
 
   /// The table without chains: loading it deletes the table.

@@ -1,52 +1,14 @@
 internal import Base
+public import Rulesets
 
-/// A table of nftables in the family `inet`, as messages of nfnetlink.
+/// A table that is written as messages of nfnetlink.
 ///
 /// An `nft` reads the sets of all tables, and version 1.0.6 crashes on the notes that 1.1.3 stores with them
 /// (kubernetes/kubernetes#136786). So a table beside those of other programs is written without `nft`, and its sets have no notes.
 /// All numbers are those of `linux/netfilter/nf_tables.h`.
-public struct NFTable: Hashable, Sendable {
-  public struct Chain: Hashable, Sendable {
-    public enum Kind: String, Hashable, Sendable { case filter, nat }
-    /// `NF_INET_...` of `linux/netfilter.h`.
-    public enum Hook: UInt32, Hashable, Sendable {
-      case prerouting = 0
-      case forward = 2
-      case output = 3
-      case postrouting = 4
-    }
+public typealias NFTable = RuleTable<[NFTerm]>
 
-    public var name: String
-    public var kind: Kind
-    /// The hook of a base chain; `nil` for a chain that other chains go to.
-    public var hook: Hook?
-    public var priority: Int32
-    public var rules: [[NFTerm]]
-
-    /// Creates a base chain whose policy is to accept.
-    public init(_ name: String, _ kind: Kind, _ hook: Hook, priority: Int32, rules: [[NFTerm]]) {
-      self.name = name
-      self.kind = kind
-      self.hook = hook
-      self.priority = priority
-      self.rules = rules
-    }
-
-    /// Creates a chain that `NFTerm.goTo` leads to.
-    public init(_ name: String, rules: [[NFTerm]]) {
-      self.init(name, .filter, .forward, priority: 0, rules: rules)
-      hook = nil
-    }
-  }
-
-  public var name: String
-  public var chains: [Chain]
-
-  public init(_ name: String, chains: [Chain] = []) {
-    self.name = name
-    self.chains = chains
-  }
-
+extension NFTable {
   /// One transaction that replaces the table of this name, or deletes it if `chains` is empty.
   public var replacement: [UInt8] {
     let removal: [Step] = [(.newTable, { _ in }), (.deleteTable, { _ in })]
@@ -70,17 +32,17 @@ public struct NFTable: Hashable, Sendable {
     return transaction(steps + found.filter { !wanted.contains($0) }.map(Self.deletion) + creation)
   }
 
-  /// Returns one transaction that replaces the rules of some chains, which the table has.
-  ///
-  /// - Parameter old: the same chains as they are. No other chain may name their sets.
-  public func refill(_ chains: [Chain], after old: [Chain]) -> [UInt8] {
-    let sets = Self.sets(of: chains)
-    let unused = Set(Self.sets(of: old)).subtracting(sets).map(\.name).sorted()
-    let rules = chains.flatMap { chain -> [Step] in
+  /// Returns one transaction that replaces the rules of the chains that differ.
+  public static func transaction(for edit: RuleChange<[NFTerm]>.Edit) -> [UInt8] {
+    let chains = edit.chains.map(\.new)
+    var unused = sets(of: edit.chains.map { Chain($0.new.name, rules: $0.old) })
+    if !unused.isEmpty { unused.removeAll(where: Set(sets(of: edit.table.chains)).contains) }
+    let steps = chains.flatMap { chain -> [Step] in
       // Without a handle, it deletes all rules of the chain (`nf_tables_delrule`).
-      [(.deleteRule, { $0.attribute(2, text: chain.name) })] + Self.rules(of: chain)
+      [(.deleteRule, { $0.attribute(2, text: chain.name) })] + rules(of: chain)
     }
-    return transaction(sets.map(Self.creation) + rules + unused.map(Self.deletion))
+    return edit.table.transaction(
+      sets(of: chains).map(creation) + steps + unused.map(\.name).map(deletion))
   }
 
   private var creation: [Step] {
@@ -249,7 +211,7 @@ public struct NFTable: Hashable, Sendable {
 public struct NFBaseChain: Hashable, Sendable {
   /// The family, the table and the chain's name, as `nft` takes them.
   public var path: [String]
-  public var hook: NFTable.Chain.Hook?
+  public var hook: ChainHook?
   /// Whether its policy is to drop.
   public var isDropping: Bool
 
@@ -268,7 +230,7 @@ public struct NFBaseChain: Hashable, Sendable {
       else { return nil }
       return NFBaseChain(
         path: [family, NetlinkReply.text(table), NetlinkReply.text(name)],
-        hook: NFTable.Chain.Hook(rawValue: UInt32(truncatingIfNeeded: NFMessage.number(hook))),
+        hook: ChainHook(rawValue: UInt32(truncatingIfNeeded: NFMessage.number(hook))),
         isDropping: chain[5].map(NFMessage.number) == 0)
     }
   }

@@ -1,19 +1,28 @@
 public import Netlink
 public import POSIX
+public import Rulesets
 
-extension NFTable {
-  /// Replaces the kernel's table of this name, and keeps the elements of the sets that stay. Returns true if it has written.
+extension RuleChange<[NFTerm]> {
+  /// Carries the change out. A replacement keeps the elements of the sets that stay. Returns true if it has written.
   public func write() throws(SystemError) -> Bool {
     let socket = try NetlinkSocket(.netfilter)
-    let action = "cannot write the nftables table inet \(name)"
-    let present = try socket.request(chainListing, action)
-    guard !contents(present).isEmpty || !chains.isEmpty else { return false }
-    // A listing of sets fails if their table is missing (`nf_tables_getset`).
-    let sets = contents(present).isEmpty ? [] : try socket.request(setListing, action)
-    try socket.request(replacement(chains: present, sets: sets), action)
+    switch self {
+    case .edit(let edit):
+      try socket.request(NFTable.transaction(for: edit), "cannot edit nftables")
+    case .replace(let table):
+      let action = "cannot write the nftables table inet \(table.name)"
+      let present = try socket.request(table.chainListing, action)
+      let isPresent = !table.contents(present).isEmpty
+      guard isPresent || !table.chains.isEmpty else { return false }
+      // A listing of sets fails if their table is missing (`nf_tables_getset`).
+      let sets = isPresent ? try socket.request(table.setListing, action) : []
+      try socket.request(table.replacement(chains: present, sets: sets), action)
+    }
     return true
   }
+}
 
+extension NFTable {
   /// Returns a hash of the chains and rules that the kernel has under this table's name; `nil` if it lacks the table.
   ///
   /// Within one process it stays equal until they change. The elements of sets and named counters do not count.

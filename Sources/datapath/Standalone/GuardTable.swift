@@ -1,12 +1,13 @@
 public import Base
+internal import Rulesets
 internal import Slices
 
 /// The nftables table that keeps slices and the rest of a host apart. It outlives the peer.
 public enum GuardTable {
+  private static let name = "starling-guard"
   /// Family and name.
-  public static let table = "inet starling-guard"
-  /// The table is declared first, so that this works without one as well.
-  public static let removal = "table \(table)\ndelete table \(table)\n"
+  public static let table = "inet \(name)"
+  public static let removal = TextTable(name).removal
 
   /// A device on which Starling has turned forwarding on.
   public struct Inlet: Hashable, Sendable {
@@ -40,17 +41,15 @@ public enum GuardTable {
     stranded: [IPAddress] = []
   ) -> String {
     let ranges = ranges.sorted { $0.key < $1.key }
-    let chains = [
-      ("prerouting", ranges.flatMap { resetting(stranded, $0.key) }),
-      ("postrouting", ranges.flatMap { leaving($0.key, $0.value, attached) }),
-      ("forward", inlets.isEmpty ? [] : ranges.flatMap(passing) + closing(inlets, bridges)),
-    ].filter { !$0.1.isEmpty }
-    guard !chains.isEmpty else { return removal }
-    let lines = chains.flatMap { hook, rules in
-      ["chain \(hook) {", "type filter hook \(hook) priority filter; policy accept;"] + rules
-        + ["}"]
+    let hooks: [(ChainHook, [String])] = [
+      (.prerouting, ranges.flatMap { resetting(stranded, $0.key) }),
+      (.postrouting, ranges.flatMap { leaving($0.key, $0.value, attached) }),
+      (.forward, inlets.isEmpty ? [] : ranges.flatMap(passing) + closing(inlets, bridges)),
+    ]
+    let chains = hooks.filter { !$1.isEmpty }.map {
+      TextTable.Chain($0.name, .filter, $0, priority: 0, rules: $1)
     }
-    return removal + (["table \(table) {"] + lines + ["}", ""]).joined(separator: "\n")
+    return TextTable(name, chains: chains).script
   }
 
   /// Returns the switches that a table of `script` filters for.

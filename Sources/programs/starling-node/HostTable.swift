@@ -2,12 +2,14 @@ import Netlink
 import NetlinkIO
 import Nodes
 internal import POSIX
+import Rulesets
 
 /// Keeps a table such as that of `HostRules` in the node's own network, where the agent runs no `nft`.
 struct HostTable {
   /// True if another program has changed nftables since the last comparison.
   var isDoubted = true
-  private var loaded: (table: NFTable, fingerprint: Int?)?
+  private var loader = TableLoader<[NFTerm]>()
+  private var fingerprint: Int?
   private var forwarded = ForwardCounters()
 
   /// If the kernel still has what was loaded last, nothing is loaded.
@@ -15,15 +17,17 @@ struct HostTable {
   /// - Returns: whether the kernel lacked the table until now.
   @discardableResult
   mutating func load(_ table: NFTable) throws -> Bool {
-    if !isDoubted, loaded?.table == table { return false }
+    if !isDoubted, loader.loaded[table.name] == table { return false }
     let found = try table.fingerprint()
-    if found == nil, table.chains.isEmpty { loaded = (table, nil) }
-    isDoubted = loaded?.table != table || loaded?.fingerprint != found
-    guard isDoubted else { return false }
-    try Self.request(table.replacement, "cannot write the nftables table inet \(table.name)")
-    loaded = (table, try table.fingerprint())
-    forwarded.restart()
-    return found == nil
+    if found != fingerprint { loader = TableLoader() }
+    var (hasWritten, isReplaced) = (false, false)
+    try loader.load(table) { change in
+      hasWritten = try change.write()
+      if case .replace = change { isReplaced = true }
+    }
+    if isReplaced { forwarded.restart() }
+    (fingerprint, isDoubted) = (hasWritten ? try table.fingerprint() : found, false)
+    return hasWritten && found == nil
   }
 
   /// Returns which chain of another program drops the slices' connections, with the fix; `nil` if they pass.
@@ -39,10 +43,7 @@ struct HostTable {
     }
   }
 
-  @discardableResult
-  private static func request(
-    _ message: [UInt8], _ what: String = "cannot read nftables"
-  ) throws -> [NetlinkReply] {
-    try NetlinkSocket(.netfilter).request(message, what)
+  private static func request(_ message: [UInt8]) throws -> [NetlinkReply] {
+    try NetlinkSocket(.netfilter).request(message, "cannot read nftables")
   }
 }

@@ -27,7 +27,7 @@ struct NodeConnections {
       }
       for watch in watches.values { watch.follow(plan.borders) }
       if !plan.isIdle {
-        try kernel.loadFlowRules(FlowRules.script(plan.borders, hasPrograms: false))
+        try kernel.loadFlowRules(FlowRules.table(plan.borders, hasPrograms: false))
       }
       if !watchesFilters {
         watches[.filters] = nil

@@ -7,6 +7,7 @@ import NetlinkIO
 import NodeHost
 import Nodes
 internal import POSIX
+import Rulesets
 import Slices
 
 /// The kernel's side of one node: reads its state, and applies a plan.
@@ -303,21 +304,24 @@ struct NodeKernel {
     }
   }
 
-  /// Call it after `loadRules`.
-  mutating func loadFailover(_ plan: NodePlan) throws {
-    guard role == .node else { return }
+  /// Runs where the slices' devices are.
+  private mutating func withInnerRules(_ body: (inout InnerRules, KernelWatch) throws -> Void)
+    throws
+  {
     let watch = try watchInner()
     var rules = rules
     defer { self.rules = rules }
-    try inside { try rules.load(plan.failover, watch) }
+    try inside { try body(&rules, watch) }
   }
 
-  /// Loads a script of `FlowRules` where the slices' devices are.
-  mutating func loadFlowRules(_ script: String) throws {
-    let watch = try watchInner()
-    var rules = rules
-    defer { self.rules = rules }
-    try inside { try rules.loadFlowRules(script, watch) }
+  /// Call it after `loadRules`.
+  mutating func loadFailover(_ plan: NodePlan) throws {
+    if role == .node { try withInnerRules { try $0.load(plan.failoverRules, $1) } }
+  }
+
+  /// Loads a table of `FlowRules` where the slices' devices are.
+  mutating func loadFlowRules(_ table: TextTable) throws {
+    try withInnerRules { try $0.loadFlowRules(table, $1) }
   }
 
   /// Loads a table of `FlowRules` in the node's own network.
@@ -337,10 +341,7 @@ struct NodeKernel {
 
   /// Loads the rules where the slices' devices are. Packets pass again only with the last table.
   mutating func loadRules(_ plan: NodePlan) throws {
-    let watch = try watchInner()
-    var rules = rules
-    defer { self.rules = rules }
-    try inside { try rules.load(plan, watch) }
+    try withInnerRules { try $0.load(plan, $1) }
     for family in IPTool.families where !hasGate {
       let found = try inner.read("\(family) rule show")
       try inner.run(ForwardGate.commands(observed: found), family: family)

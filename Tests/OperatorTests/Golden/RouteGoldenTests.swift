@@ -1,6 +1,7 @@
 import Base
 import Connections
 import Kubernetes
+import Rulesets
 import Slices
 import Standalone
 import Testing
@@ -99,7 +100,19 @@ import Testing
     world.set(
       "slice/bench/access/shop", ["name": "shop", "from": source, "to": ["service": "shop/*"]])
     try world.settle(for: 10)
-    try Self.stages(&world) { recording.add($0, try $1.rules) }
+    var kernels: [String: (ScriptedKernel, TableLoader<String>)] = [:]
+    try Self.stages(&world) { stage, world in
+      recording.add(stage, try world.rules)
+      for (place, plan) in try world.plans {
+        var (kernel, loader) = kernels[place] ?? (ScriptedKernel(), TableLoader())
+        for table in plan.textTables { try loader.load(table) { kernel.run($0.script) } }
+        // A replacement of the access table leaves its former chains and sets behind, without a rule that names them.
+        let whole = ScriptedKernel(plan.textTables.map(\.script).joined()).entries
+        let edited = kernel.entries.filter { whole[$0.key] != nil || !$0.key.contains("-access ") }
+        #expect(edited == whole, "\(place): \(stage)")
+        kernels[place] = (kernel, loader)
+      }
+    }
     try recording.check(against: "rules-\(platform)")
   }
 
@@ -118,7 +131,7 @@ import Testing
       let guards = GuardTable.script(
         ranges: [cidr: "sl-blue"], attached: [], inlets: [.init(.v4, device: "br0")],
         bridges: ["br0"], stranded: slice.sources)
-      let flows = FlowRules.script(slice.borders, hasPrograms: true)
+      let flows = FlowRules.table(slice.borders, hasPrograms: true).script
       recording.add(stage, ScriptedKernel(HostSliceRules.script([slice]) + guards + flows).entries)
     }
     record("no endpoint")

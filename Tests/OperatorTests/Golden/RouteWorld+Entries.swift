@@ -4,6 +4,7 @@ import Netlink
 import NodeObjects
 import Nodes
 import Operator
+import Rulesets
 import Slices
 
 /// What a recording has of the cluster.
@@ -104,7 +105,7 @@ extension RouteWorld {
   }
 
   private static func entries(of plan: NodePlan) -> [String: [String]] {
-    var out = ScriptedKernel(plan.rules + plan.accessRules.text + plan.failover.script).entries
+    var out = ScriptedKernel(plan.textTables.map(\.script).joined()).entries
     let lease = DiversionLease(now: Now(instant: .zero, wallMilliseconds: 1_000_000))
     for table in [plan.hostRules, plan.sessionRules, plan.diversionRules.table(lease)] {
       for chain in table.chains {
@@ -118,4 +119,9 @@ extension RouteWorld {
     }
     return out
   }
+}
+
+extension NodePlan {
+  /// The tables that `nft` loads.
+  var textTables: [TextTable] { [rules, accessRules, failoverRules] }
 }

@@ -1,6 +1,7 @@
 public import Base
 public import Netlink
 public import NodeObjects
+internal import Rulesets
 internal import Slices
 
 /// The sets in which a node's kernel notes, for a second, which endpoints were called through a Service and which have answered.
@@ -34,9 +35,9 @@ public enum CallSets: String, CaseIterable, Sendable {
 
   private func name(_ family: IPAddress.Family) -> String { rawValue + (family == .v4 ? "4" : "6") }
 
-  func declaration(_ family: IPAddress.Family) -> String {
-    "  set \(name(family)) { type \(family == .v4 ? "ipv4" : "ipv6")_addr . inet_service; "
-      + "size \(Self.size); flags dynamic, timeout; timeout 1s; }\n"
+  func set(_ family: IPAddress.Family) -> ElementSet {
+    let options = ["size \(Self.size)", "flags dynamic, timeout", "timeout 1s"]
+    return ElementSet(name(family), ["type \(family.nftType) . inet_service"] + options, nil)
   }
 
   /// Returns the rules for forwarded segments with SYN. The hop limit is that of `RetryRules`, one hop later.

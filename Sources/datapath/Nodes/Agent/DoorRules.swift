@@ -1,6 +1,7 @@
 internal import Base
 internal import Netlink
 internal import NodeObjects
+internal import Rulesets
 internal import Slices
 
 /// The rules of a slice's `NodeDoor`s in the node's own network. They act after kube-proxy, whose filters therefore hold.

@@ -7,16 +7,42 @@ internal import Slices
 ///
 /// With an affinity, each endpoint has a set of its clients, as in kube-proxy (kubernetes/kubernetes,
 /// `pkg/proxy/nftables/proxier.go`). So a client stays while other endpoints come and go, and while shares change.
-struct EndpointChoice {
+struct EndpointChoice: Hashable, Sendable {
+  /// What decides the endpoint of a new client.
+  enum Method {
+    case random
+    /// The client's address, so that all nodes and gateways begin with the same endpoint.
+    case source
+    /// The client's address and UDP port.
+    case flow
+  }
+
   /// What clients dial. It tells the sets of different ports apart.
-  var name: String
+  var name = ""
   var family: IPAddress.Family
   var transport: TransportProtocol
   /// The share of new clients that `targets` get, each the same part. Later rules place the others.
   var permille = 1_000
   var targets: [IPEndpoint]
-  var sessions: Sessions
+  var sessions = Sessions()
+  /// For `mapRule`. In `rules` the affinity of `sessions` decides between `random` and `source`.
+  var method = Method.random
 
+  /// The choice as one rule of a text table, for all new clients. It keeps no sessions.
+  var mapRule: String {
+    let (ip, count) = (family == .v4 ? "ip" : "ip6", targets.count)
+    let number =
+      switch method {
+      case .random: "numgen random mod \(count)"
+      case .source: "jhash \(ip) saddr mod \(count) seed 0x53"
+      case .flow: "jhash \(ip) saddr . udp sport mod \(count) seed 0x53"
+      }
+    let elements = targets.enumerated().map { "\($0) : \($1.address) . \($1.port)" }
+    return "meta l4proto \(transport.rawValue.lowercased()) dnat \(ip) addr . port to \(number) "
+      + "map { \(elements.joined(separator: ", ")) }"
+  }
+
+  /// The choice as terms, which have no maps.
   var rules: [[NFTerm]] {
     guard let seconds = sessions.affinitySeconds else { return firstChoice { _ in [] } }
     let known = (targets + sessions.spares).map { endpoint -> [NFTerm] in
@@ -45,7 +71,6 @@ struct EndpointChoice {
     return NFTerm.Senders("clients-\(String(hash, radix: 36))", family)
   }
 
-  /// With an affinity it follows from the client's address, so that all gateways begin with the same endpoint.
   private func firstChoice(_ note: (IPEndpoint) -> [NFTerm]) -> [[NFTerm]] {
     let (part, whole) = (UInt32(permille), UInt32(1_000 * targets.count))
     return targets.enumerated().map { index, endpoint in

@@ -1,5 +1,6 @@
 public import Base
 public import Netlink
+internal import Rulesets
 
 /// An nftables chain of another program, such as Docker, ufw or firewalld.
 public struct FirewallChain: Hashable, Sendable, CustomStringConvertible {

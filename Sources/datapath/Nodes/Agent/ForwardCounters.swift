@@ -1,5 +1,6 @@
 internal import Base
 internal import Netlink
+internal import Rulesets
 
 /// Notices that a node's filters drop all new connections of slices, by counting them before and after those filters.
 ///

@@ -1,27 +1,16 @@
 public import Base
+public import Rulesets
 
 /// Stops all forwarding in the agent's or a gateway's namespace while its packet rules are missing, as after
 /// `nft flush ruleset`: nftables marks each packet that arrives, and routing rules drop those without the mark.
 public enum ForwardGate {
-  /// A table of its own, which the agent of an earlier release leaves in place after a rollback.
-  public static let table = "starling-gate"
-
-  /// The input for `nft -f -`. The mark ends before VXLAN, which would route its own packets by it in the node's network.
-  public static let script = """
-    table inet \(table)
-    delete table inet \(table)
-    table inet \(table) {
-      chain prerouting {
-        type filter hook prerouting priority mangle; policy accept;
-        meta mark set \(mark)
-      }
-      chain postrouting {
-        type filter hook postrouting priority mangle; policy accept;
-        meta mark set 0
-      }
-    }
-
-    """
+  /// A table of its own, which the agent of an earlier release leaves in place after a rollback. The mark ends before VXLAN,
+  /// which would route its own packets by it in the node's network.
+  public static let table = TextTable(
+    "starling-gate",
+    chains: [(ChainHook.prerouting, mark), (.postrouting, 0)].map {
+      TextTable.Chain($0.name, .filter, $0, priority: -150, rules: ["meta mark set \($1)"])
+    })
 
   private static let mark = 83
 

@@ -1,6 +1,7 @@
 internal import Base
 internal import Netlink
 internal import NodeObjects
+internal import Rulesets
 internal import Slices
 
 /// The packet rules of one slice in a gateway that does the work of the nodes too.
@@ -37,20 +38,14 @@ struct GatewayTranslation {
 
   private func chainName(_ port: UInt16) -> String { "import-\(slice.key)-\(port)" }
 
-  /// The chains that pick a target, keyed by name.
-  var chains: [(name: String, rule: String)] {
+  /// The chains that pick a target.
+  var chains: [TextTable.Chain] {
     imports.map { item in
-      let count = item.targets.count
       // A UDP flow outlives its gateway, and the next one should choose alike.
-      let choice =
-        item.transport == .udp
-        ? "jhash \(ip) saddr . udp sport mod \(count) seed 0x53" : "numgen random mod \(count)"
-      let targets = item.targets.enumerated().map { "\($0) : \($1.address) . \($1.port)" }
-      return (
-        chainName(item.port),
-        "meta l4proto \(item.transport.rawValue.lowercased()) dnat \(ip) addr . port to \(choice) "
-          + "map { \(targets.joined(separator: ", ")) }"
-      )
+      let choice = EndpointChoice(
+        family: slice.family, transport: item.transport, targets: item.targets,
+        method: item.transport == .udp ? .flow : .random)
+      return TextTable.Chain(chainName(item.port), rules: [choice.mapRule])
     }
   }
 

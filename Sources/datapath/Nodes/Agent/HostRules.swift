@@ -1,6 +1,7 @@
 internal import Base
 public import Netlink
 internal import NodeObjects
+public import Rulesets
 
 /// The one nftables table in the node's own network.
 public enum HostRules {

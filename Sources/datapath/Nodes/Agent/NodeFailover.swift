@@ -1,6 +1,7 @@
 public import Base
 public import Netlink
 public import NodeObjects
+internal import Rulesets
 internal import Slices
 
 /// A node's own answer to clusters and endpoints that do not answer.
@@ -9,16 +10,11 @@ internal import Slices
 /// first tier of its `NodeFallback` that answers. So it changes only connections that would fail.
 public struct NodeFailover: Hashable, Sendable {
   private struct Redirection: Hashable, Sendable {
-    var transport: TransportProtocol
-    var family: IPAddress.Family
-    var isSticky: Bool
     var silent: [IPEndpoint]
-    var targets: [IPEndpoint]
+    var choice: EndpointChoice
     /// Whether the policy lets this cluster's own endpoints serve.
     var hasOwnTargets: Bool
   }
-
-  static let table = "starling-failover"
 
   private var redirections: [Redirection] = []
   /// The index of each choice's redirection.
@@ -70,7 +66,7 @@ public struct NodeFailover: Hashable, Sendable {
 
   /// Returns the endpoints that get the connections of a choice; `nil` if it stands.
   public func targets(for choice: TransportEndpoint) -> [IPEndpoint]? {
-    places[choice].map { redirections[$0].targets }
+    places[choice].map { redirections[$0].choice.targets }
   }
 
   private mutating func redirect(
@@ -92,10 +88,13 @@ public struct NodeFailover: Hashable, Sendable {
       tier, most: NodeDiversion.endpointLimit, for: "\(slice.nodeAddress)"
     ).sorted()
     let served = NodePacketRules.targets(slice, attachments)
+    let choice = EndpointChoice(
+      family: slice.family, transport: fallback.transport,
+      targets: sample.map { Self.real($0, fallback.transport, among: served) },
+      method: fallback.isSticky ? .source : .random)
     redirections.append(
       Redirection(
-        transport: fallback.transport, family: slice.family, isSticky: fallback.isSticky,
-        silent: silent, targets: sample.map { Self.real($0, fallback.transport, among: served) },
+        silent: silent, choice: choice,
         hasOwnTargets: tier.contains { slice.blocks.hold($0.address) }))
   }
 
@@ -132,45 +131,32 @@ public struct NodeFailover: Hashable, Sendable {
 
   // MARK: The kernel
 
-  /// The input for `nft -f -` in the agent's namespace. `RetryRules` sets the hop limit.
-  public var script: String {
-    let removal = "table inet \(Self.table)\ndelete table inet \(Self.table)\n"
-    guard !redirections.isEmpty else { return removal }
-    var lines = ["table inet \(Self.table) {"]
+  /// The table for the agent's namespace. `RetryRules` sets the hop limit.
+  var table: TextTable {
+    var table = TextTable("starling-failover")
+    guard !redirections.isEmpty else { return table }
     var jumps: [IPAddress.Family: [String]] = [:]
     for (number, item) in redirections.enumerated() {
-      let (ip, transport) = (
-        item.family == .v4 ? "ip" : "ip6", item.transport.rawValue.lowercased()
-      )
-      let count = item.targets.count
-      let choice =
-        item.isSticky ? "jhash \(ip) saddr mod \(count) seed 0x53" : "numgen random mod \(count)"
-      let targets = item.targets.enumerated().map { "\($0) : \($1.address) . \($1.port)" }
-      lines += [
-        "chain to-\(number) {",
-        "meta l4proto \(transport) dnat \(ip) addr . port to \(choice) map { \(targets.joined(separator: ", ")) }",
-        "}",
-      ]
-      jumps[item.family, default: []] += item.silent.map {
+      table.chains.append(TextTable.Chain("to-\(number)", rules: [item.choice.mapRule]))
+      let transport = item.choice.transport.rawValue.lowercased()
+      jumps[item.choice.family, default: []] += item.silent.map {
         "\($0.address) . \(transport) . \($0.port) : goto to-\(number)"
       }
     }
-    lines += ["chain prerouting {", "type nat hook prerouting priority -101; policy accept;"]
-    for (family, elements) in jumps.sorted(by: { $0.key < $1.key }) {
+    let rules = jumps.sorted { $0.key < $1.key }.map { family, elements in
       let match = family == .v4 ? "ip ttl 255 ip" : "ip6 hoplimit 255 ip6"
-      lines.append(
-        "iifname \"\(NodePacketRules.agentLink)\" \(match) daddr . meta l4proto . th dport "
-          + "vmap { \(elements.joined(separator: ", ")) }")
+      return "iifname \"\(NodePacketRules.agentLink)\" \(match) daddr . meta l4proto . th dport "
+        + "vmap { \(elements.joined(separator: ", ")) }"
     }
-    return removal + (lines + ["}", "}", ""]).joined(separator: "\n")
+    table.chains.append(.init("prerouting", .nat, .prerouting, priority: -101, rules: rules))
+    return table
   }
 
   /// Returns the families in which a UDP flow of the agent's namespace may be outdated.
   public func families(after old: NodeFailover) -> Set<IPAddress.Family> {
-    let (now, before) = (
-      redirections.filter { $0.transport == .udp }, old.redirections.filter { $0.transport == .udp }
-    )
-    return now == before ? [] : Set((now + before).map(\.family))
+    let now = redirections.filter { $0.choice.transport == .udp }
+    let before = old.redirections.filter { $0.choice.transport == .udp }
+    return now == before ? [] : Set((now + before).map(\.choice.family))
   }
 
   /// Returns true if a flow has another target than a new one could get.

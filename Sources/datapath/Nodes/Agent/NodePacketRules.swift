@@ -1,19 +1,22 @@
 internal import Base
 internal import NodeObjects
+internal import Rulesets
 internal import Slices
 
 /// The nftables rules of the agent's own namespace and of a gateway's: nothing passes but what a rule
-/// lets pass. One script replaces all of them at once.
+/// lets pass.
 public enum NodePacketRules {
-  static let table = "inet starling"
+  private typealias Chain = TextTable.Chain
+
   /// The agent's end and the node's end of the link between their namespaces.
   public static let agentLink = "node0"
   public static let hostLink = "starling0"
 
-  static func script(
+  static func table(
     _ document: NodeDocument, mtu: [String: Int], attachments: [Attachment]
-  ) -> String {
-    var sets: [String] = []
+  ) -> TextTable {
+    var sets: [ElementSet] = []
+    var chains: [Chain] = []
     var tracking: [String] = []
     var prerouting: [String] = []
     var postrouting: [String] = []
@@ -30,7 +33,7 @@ public enum NodePacketRules {
         let endpoints = EndpointRules(slice: slice.key, blocks: slice.blocks, targets(slice, []))
         let translation = GatewayTranslation(slice)
         sets += self.sets(slice, endpoints, [])
-        sets += translation.chains.map { "  chain \($0.name) {\n    \($0.rule)\n  }\n" }
+        chains += translation.chains
         tracking += endpoints.tracking
         prerouting += translation.prerouting(endpoints)
         postrouting += translation.postrouting
@@ -43,50 +46,48 @@ public enum NodePacketRules {
         tracking += endpoints.tracking
         prerouting += endpoints.translation
         let members = members(slice, attachments)
-        sets += members.collections.map { set($0.head, $0.lines, $0.elements) }
+        sets += members.sets
         postrouting += members.translation("ct original \(family(slice)) daddr \(slice.cidr)")
         postrouting += source(slice)
         forward += waiting(slice, attachments)
         if slice.overlay == .service {
-          sets.append(chain("arriving-\(slice.key)", arriving(slice)))
+          chains.append(Chain("arriving-\(slice.key)", rules: arriving(slice)))
           forward.append("\(match)iifname \"\(slice.device)\" goto arriving-\(slice.key)")
         }
         forward += (slice.overlay == .service ? leaving(slice) : pod(slice)).map { match + $0 }
       }
     }
     for family in document.role == .node ? CallSets.families(of: document.slices) : [] {
-      sets += CallSets.allCases.map { $0.declaration(family) }
+      sets += CallSets.allCases.map { $0.set(family) }
       clamp += CallSets.rules(family)
     }
     // Every packet pays for each hook that has a chain, even an empty one.
-    let optional = [
-      ("track", "filter hook prerouting priority raw", tracking),
-      ("prerouting", "nat hook prerouting priority dstnat", prerouting),
-      ("postrouting", "nat hook postrouting priority srcnat", postrouting),
+    chains += [
+      Chain("track", .filter, .prerouting, priority: -300, rules: tracking),
+      Chain("prerouting", .nat, .prerouting, priority: -100, rules: prerouting),
+      Chain("postrouting", .nat, .postrouting, priority: 100, rules: postrouting),
+    ].filter { !$0.rules.isEmpty }
+    forward.insert("tcp flags & (syn | rst) == syn jump clamp", at: 0)
+    chains += [
+      Chain("clamp", rules: clamp),
+      Chain("forward", .filter, .forward, priority: 0, isDropping: true, rules: forward),
+      input(document),
     ]
-    let chains =
-      optional.filter { !$2.isEmpty }.map { chain($0, "\($1); policy accept", $2) } + [
-        chain("clamp", clamp),
-        chain(
-          "forward", "filter hook forward priority filter; policy drop",
-          ["tcp flags & (syn | rst) == syn jump clamp"] + forward),
-      ]
-    let body = (sets + chains + [input(document)]).joined()
-    return "table \(table)\ndelete table \(table)\ntable \(table) {\n\(body)}\n"
+    return TextTable("starling", sets: sets, chains: chains)
   }
 
   /// The namespace itself answers nothing from a slice but an echo. A gateway's rules name no slice, because its tunnel
   /// device may come before the document.
-  private static func input(_ document: NodeDocument) -> String {
+  private static func input(_ document: NodeDocument) -> Chain {
     let open = ["ct state established,related accept", "meta l4proto { icmp, icmpv6 } accept"]
-    let hook = "filter hook input priority filter"
     guard document.role == .gateway else {
       // The agent believes the pings of gateways.
       let forged = document.slices.filter { !$0.gateways.isEmpty }.map { slice in
         let gateways = slice.gateways.map { "\($0.address)" }.joined(separator: ", ")
         return "iifname != \"\(slice.device)\" \(family(slice)) saddr { \(gateways) } drop"
       }
-      return chain("input", "\(hook); policy drop", ["iifname \"lo\" accept"] + forged + open)
+      let rules = ["iifname \"lo\" accept"] + forged + open
+      return Chain("input", .filter, .input, priority: 0, isDropping: true, rules: rules)
     }
     // One rule with `ct` would turn tracking on for all packets of the namespace (`nf_ct_netns_get` in nft_ct.c). Without a
     // SYN nothing opens a connection, and a tunnel carries no UDP to the gateway's own address.
@@ -97,17 +98,17 @@ public enum NodePacketRules {
         + EndpointRules.refusal(device)
     }
     let ports = document.translates ? [GatewayTranslation.unknownPorts] : []
-    return chain("input", "\(hook); policy accept", rules + ports)
+    return Chain("input", .filter, .input, priority: 0, rules: rules + ports)
   }
 
-  static func access(_ document: NodeDocument, attachments: [Attachment]) -> AccessScript {
-    var script = AccessScript(document.translates ? .gateway : .node)
+  static func access(_ document: NodeDocument, attachments: [Attachment]) -> TextTable {
+    var table = AccessTable(document.translates ? .gateway : .node)
     for slice in document.slices {
       let device = document.translates ? slice.tunnelDevice : slice.device
-      script.add(
+      table.add(
         filter(slice, attachments), slice: slice.name, device: device, blocks: slice.blocks)
     }
-    return script
+    return table.rules
   }
 
   private static func filter(_ slice: SlicePart, _ attachments: [Attachment]) -> AccessFilter? {
@@ -137,14 +138,12 @@ public enum NodePacketRules {
 
   private static func sets(
     _ slice: SlicePart, _ endpoints: EndpointRules, _ attachments: [Attachment]
-  ) -> [String] {
-    let type = slice.family == .v4 ? "ipv4_addr" : "ipv6_addr"
+  ) -> [ElementSet] {
+    let links = attachments.map { ElementSet.Element(.link(device: $0.id.device, $0.address)) }
     return [
-      set("set src-\(slice.key)", ["type \(type)"], slice.sources.sorted().map { "\($0)" }),
-      set(
-        "set pods-\(slice.key)", ["type ifname . \(type)"],
-        attachments.map { "\"\($0.id.device)\" . \($0.address)" }.sorted()),
-    ] + endpoints.collections.map { set($0.head, $0.lines, $0.elements) }
+      ElementSet("src-\(slice.key)", slice.family, addresses: slice.sources),
+      ElementSet("pods-\(slice.key)", ["type ifname . \(slice.family.nftType)"], links),
+    ] + endpoints.sets
   }
 
   /// A Pod that has a link of its own is met at that link's address: its answers leave by it.
@@ -271,18 +270,5 @@ public enum NodePacketRules {
     let size = mtu - (slice.family == .v4 ? 40 : 60)
     let rule = "tcp option maxseg size > \(size) tcp option maxseg size set \(size)"
     return ["iifname", "oifname"].map { "\($0) \"\(device)\" \(rule)" }
-  }
-
-  private static func chain(_ name: String, _ type: String, _ rules: [String]) -> String {
-    chain(name, ["type \(type);"] + rules)
-  }
-
-  private static func chain(_ name: String, _ lines: [String]) -> String {
-    "  chain \(name) {\n" + lines.map { "    \($0)\n" }.joined() + "  }\n"
-  }
-
-  private static func set(_ name: String, _ lines: [String], _ elements: [String]) -> String {
-    let list = elements.isEmpty ? "" : "    elements = { \(elements.joined(separator: ", ")) }\n"
-    return "  \(name) {\n" + lines.map { "    \($0)\n" }.joined() + "\(list)  }\n"
   }
 }

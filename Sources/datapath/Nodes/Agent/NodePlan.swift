@@ -1,18 +1,19 @@
 public import Base
 public import Netlink
 internal import NodeObjects
+public import Rulesets
 public import Slices
 
 /// The kernel items and packet rules that follow from the document of a node or a gateway.
 public struct NodePlan: Hashable, Sendable {
   /// The devices, addresses, routes and neighbours.
   public var routing = NodeRouting()
-  /// The rules for `nft -f -`, in the agent's namespace.
-  public var rules: String
+  /// The rules for the agent's namespace.
+  public var rules: TextTable
   /// The part of `rules` that gives endpoints with a hostname their source address.
   public var members: [MemberRules] = []
   /// The access filters, for the same namespace; empty without any.
-  public var accessRules: AccessScript
+  public var accessRules: TextTable
   /// The slices whose calls to other clusters leave from that namespace.
   public var borders: [SliceBorder] = []
   /// The imports with an affinity, for the same namespace.
@@ -24,6 +25,7 @@ public struct NodePlan: Hashable, Sendable {
   /// Whether that namespace needs the table of `RetryRules`.
   public var retries = false
   public var failover = NodeFailover()
+  public var failoverRules: TextTable
   /// The probes of exported ports, from the agent's namespace.
   public var probes: [PortProbe] = []
   /// The link from the node's own network to the agent's and back.
@@ -120,6 +122,7 @@ public struct NodePlan: Hashable, Sendable {
     }
     failover = NodeFailover(
       &document.slices, answering: answering, failing: failing, attachments: attachments)
+    failoverRules = failover.table
     retries = document.role == .node && !document.slices.isEmpty && !document.mayRollBack
     probes = document.slices.flatMap { slice in
       // A gateway that translates calls the Pods from its own Pod's address.
@@ -128,7 +131,7 @@ public struct NodePlan: Hashable, Sendable {
     }
     var inner = document
     if document.role == .node { inner.slices = document.slices.map(DoorRules.admitting) }
-    rules = NodePacketRules.script(inner, mtu: mtu, attachments: attachments)
+    rules = NodePacketRules.table(inner, mtu: mtu, attachments: attachments)
     if document.role == .node {
       members = document.slices.map { NodePacketRules.members($0, attachments) }
     }

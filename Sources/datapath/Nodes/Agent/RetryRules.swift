@@ -1,5 +1,6 @@
 internal import Base
 public import Netlink
+public import Rulesets
 
 /// The table in the node's own network that gives connections to a Service's remote endpoints a second chance. It never
 /// changes, because the kernel walks all connections when a table with a timeout goes (`nf_ct_untimeout`).
@@ -19,7 +20,7 @@ public enum RetryRules {
 
   private static let translated: [NFTerm] = [.to(NodePacketRules.hostLink), .isTranslated]
 
-  /// The highest hop limit, which no forwarded packet has, tells `NodeFailover` and `AccessScript` that the client has called a
+  /// The highest hop limit, which no forwarded packet has, tells `NodeFailover` and `AccessTable` that the client has called a
   /// Service and not this endpoint. Marks do not cross the link (`skb_scrub_packet`).
   private static func table(_ timeouts: [[NFTerm]]) -> NFTable {
     let marks = [NFTerm.isNew, .transport(17)].flatMap { packets in

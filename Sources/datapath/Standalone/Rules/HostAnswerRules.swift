@@ -1,4 +1,5 @@
 internal import Base
+internal import Rulesets
 internal import Slices
 
 /// The nftables sets and rules that let UDP servers on a standalone host itself answer.
@@ -7,7 +8,7 @@ internal import Slices
 /// slice's device. Connection tracking takes only a packet from the address that was asked for an answer. So these rules
 /// correct the source before it looks.
 struct HostAnswerRules {
-  private(set) var collections: [EndpointRules.Collection] = []
+  private(set) var sets: [ElementSet] = []
   /// The rules for a chain at the hook `input`, after the translation of sources.
   private(set) var questions: [String] = []
   /// The rules for a chain at the hook `output`, at priority `raw`.
@@ -30,13 +31,13 @@ struct HostAnswerRules {
         "type \(type) . inet_service . inet_service", "flags dynamic, timeout", "timeout 2m",
         "gc-interval 20s", "size 65535",
       ]
-      collections.append(.init(head: "set \(asked)", lines: lines, elements: []))
+      sets.append(ElementSet(asked, lines, nil))
       questions.append(
         "\(ip) daddr \(target) meta l4proto udp ct direction original ct original \(ip) daddr "
           + "\(slice.blocks.nftRanges) update @\(asked) { \(ip) saddr . udp sport . udp dport }")
       answers.append("\(ip) daddr . udp dport . udp sport @\(asked) \(ip) saddr set \(target)")
     }
-    // Those sets are empty after each change of the rules, and may be full. Listed ports need no memory.
+    // Those sets are empty after each replacement of the table, and may be full. Listed ports need no memory.
     for (target, own) in Dictionary(grouping: servers, by: \.target).sorted(by: { $0.key < $1.key })
     {
       let ports = Set(own.flatMap(\.ports).filter { $0.transport == .udp }.map(\.targetPort))

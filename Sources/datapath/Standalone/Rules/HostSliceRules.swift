@@ -1,116 +1,79 @@
 internal import Base
-public import Slices
+public import Rulesets
+internal import Slices
 
-/// The nftables rules of a standalone node, as one script that replaces them atomically.
+/// The nftables rules of a standalone node.
 ///
 /// Translation happens once a connection, at its first packet, and conntrack keeps it; so replacing
 /// the table breaks no connection. Datagrams follow their endpoint: see `EndpointRules`.
 public enum HostSliceRules {
-  /// Family and name of the table. `AccessScript` has the one for access rules.
+  /// Family and name of the table. `AccessTable` has the one for access rules.
   public static let table = "inet starling"
+
+  /// Deletes all rules.
+  public static let removal = script([])
 
   /// Returns the script that replaces all rules with those of these slices.
   public static func script(_ slices: [HostSlice]) -> String {
-    ownScript(slices) + access(slices).text
+    tables(slices).map(\.script).joined()
   }
 
-  /// Returns the script that replaces all rules but the access filters.
-  public static func ownScript(_ slices: [HostSlice]) -> String {
-    deletion + written(slices, into: Script()).text
-  }
-
-  /// Returns the lines that turn the rules of `old` into those of `new`, but for the access filters; `nil` if more than the
-  /// elements of sets and maps differ. Only the endpoints that differ are written out to find them.
-  public static func edits(from old: [HostSlice], to new: [HostSlice]) -> String? {
-    guard old.map(\.slice) == new.map(\.slice) else { return nil }
-    let pairs = zip(old, new).map { $0.differingParts(from: $1) }
-    let before = written(pairs.map(\.own), into: Script(keepsElementsApart: true))
-    let after = written(pairs.map(\.other), into: Script(keepsElementsApart: true))
-    guard before.text == after.text else { return nil }
-    var out = ""
-    for (name, elements) in after.elements.sorted(by: { $0.key < $1.key }) {
-      let former = before.elements[name] ?? []
-      let gone = former.subtracting(elements).map { $0.split(separator: " ").prefix { $0 != ":" } }
-      let lists = [
-        ("delete", gone.map { $0.joined(separator: " ") }),
-        ("add", Array(elements.subtracting(former))),
-      ]
-      for (verb, list) in lists where !list.isEmpty {
-        out += "\(verb) element \(table) \(name) { \(list.sorted().joined(separator: ", ")) }\n"
-      }
-    }
-    return out
-  }
-
-  private static func written(_ all: [HostSlice], into script: Script) -> Script {
-    let whole = all.sorted { $0.slice < $1.slice }
-    let slices = whole.flatMap(\.families)
-    var out = script
-    out.block("table \(table)") { out in
-      let endpoints = slices.map { slice in
-        EndpointRules(
-          slice: slice.slice, blocks: slice.blocks,
-          slice.endpoints.map { ($0.address, $0.target, $0.ports) })
-      }
-      for (slice, rules) in zip(slices, endpoints) { sets(slice, rules, &out) }
-      let members = Array(zip(slices, whole.flatMap(\.memberRules)))
-      let answers = slices.map(HostAnswerRules.init)
-      for item in members.flatMap(\.1.collections) + answers.flatMap(\.collections) {
-        out.set(item.head, item.lines, item.elements)
-      }
-      let loopback = slices.compactMap(LoopbackRules.init)
-      let tracking = endpoints.flatMap(\.tracking)
-      let translation = endpoints.flatMap(\.translation)
-      // What the node's own processes send does not pass prerouting.
-      for hook in ["prerouting", "output"] where !tracking.isEmpty {
-        chain("track-\(hook)", "filter", hook, "raw", &out) {
-          (hook == "output" ? answers.flatMap(\.answers) : []) + tracking
-        }
-      }
-      chain("prerouting", "nat", "prerouting", "dstnat", &out) { translation }
-      chain("output", "nat", "output", "-100", &out) { translation }
-      chain("postrouting", "nat", "postrouting", "srcnat", &out) {
-        members.flatMap { slice, rules in
-          masquerading(slice) + rules.translation("oifname \"\(slice.device)\"")
-            + rules.translation(local(slice))
-            + source(slice)
-        }
-      }
-      // A call to an endpoint on the host itself does not pass postrouting.
-      let arriving =
-        members.filter { !$0.0.ownTargets.isEmpty }.flatMap {
-          $1.translation(local($0))
-        } + loopback.map(\.translation)
-      if !arriving.isEmpty { chain("input-source", "nat", "input", "100", &out) { arriving } }
-      let questions = answers.flatMap(\.questions)
-      if !questions.isEmpty { chain("questions", "filter", "input", "110", &out) { questions } }
-      if !loopback.isEmpty {
-        chain("loopback-routing", "filter", "prerouting", "-90", &out) {
-          loopback.flatMap(\.routing)
-        }
-        chain("loopback-input", "filter", "input", "50", &out) { loopback.flatMap(\.delivery) }
-        chain("loopback-output", "filter", "output", "-150", &out) { loopback.map(\.answers) }
-      }
-      chain("forward", "filter", "forward", "filter", &out) { slices.flatMap { filter($0) } }
-      chain("input", "filter", "input", "filter", &out) { slices.flatMap { input($0) } }
-    }
-    return out
-  }
-
-  /// Returns the access filters.
-  public static func access(_ slices: [HostSlice]) -> AccessScript {
-    var access = AccessScript(.host)
-    for slice in slices.sorted(by: { $0.slice < $1.slice }) {
+  /// Returns the table of these slices, and that of their access filters.
+  public static func tables(_ slices: [HostSlice]) -> [TextTable] {
+    let sorted = slices.sorted { $0.slice < $1.slice }
+    var access = AccessTable(.host)
+    for slice in sorted {
       for part in slice.families {
         access.add(slice.access, slice: slice.slice, device: slice.device, blocks: part.blocks)
       }
     }
-    return access
+    return [slices.isEmpty ? TextTable("starling") : rules(sorted), access.rules]
   }
 
-  /// Deletes all rules. The table is declared first, so that this works without one as well.
-  public static let removal = deletion + AccessScript.removal
-  private static let deletion = "table \(table)\ndelete table \(table)\n"
+  private static func rules(_ whole: [HostSlice]) -> TextTable {
+    typealias Chain = TextTable.Chain
+    let slices = whole.flatMap(\.families)
+    let endpoints = slices.map { slice in
+      EndpointRules(
+        slice: slice.slice, blocks: slice.blocks,
+        slice.endpoints.map { ($0.address, $0.target, $0.ports) })
+    }
+    let members = Array(zip(slices, whole.flatMap(\.memberRules)))
+    let (answers, loopback) = (
+      slices.map(HostAnswerRules.init), slices.compactMap(LoopbackRules.init)
+    )
+    let (tracking, translation) = (endpoints.flatMap(\.tracking), endpoints.flatMap(\.translation))
+    let leaving = members.flatMap { slice, rules in
+      masquerading(slice) + rules.translation("oifname \"\(slice.device)\"")
+        + rules.translation(local(slice)) + source(slice)
+    }
+    // A call to an endpoint on the host itself does not pass postrouting.
+    let arriving =
+      members.filter { !$0.0.ownTargets.isEmpty }.flatMap { $1.translation(local($0)) }
+      + loopback.map(\.translation)
+    let chains = [
+      Chain("track-prerouting", .filter, .prerouting, priority: -300, rules: tracking),
+      // What the node's own processes send does not pass prerouting.
+      Chain(
+        "track-output", .filter, .output, priority: -300,
+        rules: answers.flatMap(\.answers) + tracking),
+      Chain("prerouting", .nat, .prerouting, priority: -100, rules: translation),
+      Chain("output", .nat, .output, priority: -100, rules: translation),
+      Chain("postrouting", .nat, .postrouting, priority: 100, rules: leaving),
+      Chain("input-source", .nat, .input, priority: 100, rules: arriving),
+      Chain("questions", .filter, .input, priority: 110, rules: answers.flatMap(\.questions)),
+      Chain(
+        "loopback-routing", .filter, .prerouting, priority: -90, rules: loopback.flatMap(\.routing)),
+      Chain("loopback-input", .filter, .input, priority: 50, rules: loopback.flatMap(\.delivery)),
+      Chain("loopback-output", .filter, .output, priority: -150, rules: loopback.map(\.answers)),
+      Chain("forward", .filter, .forward, priority: 0, rules: slices.flatMap(filter)),
+      Chain("input", .filter, .input, priority: 0, rules: slices.flatMap(input)),
+    ]
+    let all =
+      zip(slices, endpoints).flatMap { sources($0) + $1.sets } + members.flatMap(\.1.sets)
+      + answers.flatMap(\.sets)
+    return TextTable("starling", sets: all, chains: chains.filter { !$0.rules.isEmpty })
+  }
 
   private static func family(_ slice: HostSlice) -> String {
     slice.cidr.network.family == .v4 ? "ip" : "ip6"
@@ -122,15 +85,10 @@ public enum HostSliceRules {
       + (slice.ipv6Cidr == nil ? "" : " \(slice.cidr.network.family.nftMatch)")
   }
 
-  private static func sets(_ slice: HostSlice, _ endpoints: EndpointRules, _ out: inout Script) {
-    let type = slice.cidr.network.family == .v4 ? "ipv4_addr" : "ipv6_addr"
-    out.set("set src-\(slice.slice)", ["type \(type)"], slice.sources.map { "\($0)" })
-    if !slice.sourceRanges.isEmpty {
-      let list = slice.sourceRanges.map(\.description).joined(separator: ", ")
-      out.set(
-        "set net-\(slice.slice)", ["type \(type)", "flags interval", "elements = { \(list) }"], [])
-    }
-    for item in endpoints.collections { out.set(item.head, item.lines, item.elements) }
+  private static func sources(_ slice: HostSlice) -> [ElementSet] {
+    let (family, ranges) = (slice.cidr.network.family, slice.sourceRanges)
+    return [ElementSet("src-\(slice.slice)", family, addresses: slice.sources)]
+      + (ranges.isEmpty ? [] : [ElementSet("net-\(slice.slice)", family, prefixes: ranges)])
   }
 
   /// Matches a call to an endpoint of the own cluster.
@@ -195,48 +153,5 @@ public enum HostSliceRules {
   private static func exported(_ slice: HostSlice, from device: String) -> [String] {
     EndpointRules.accepting(
       "\(device) ct status dnat", slice: slice.slice, family: slice.cidr.network.family)
-  }
-
-  private static func chain(
-    _ name: String, _ type: String, _ hook: String, _ priority: String, _ out: inout Script,
-    _ rules: () -> [String]
-  ) {
-    out.block("chain \(name)") { out in
-      out.line("type \(type) hook \(hook) priority \(priority); policy accept;")
-      for rule in rules() { out.line(rule) }
-    }
-  }
-
-  private struct Script {
-    var text = ""
-    /// The elements that `text` lacks, keyed by set or map.
-    var elements: [String: Set<String>] = [:]
-    private let keepsElementsApart: Bool
-    private var depth = 0
-
-    init(keepsElementsApart: Bool = false) { self.keepsElementsApart = keepsElementsApart }
-
-    mutating func line(_ text: String) {
-      self.text += String(repeating: "  ", count: depth) + text + "\n"
-    }
-
-    mutating func block(_ head: String, _ body: (inout Script) -> Void) {
-      line(head + " {")
-      depth += 1
-      body(&self)
-      depth -= 1
-      line("}")
-    }
-
-    mutating func set(_ name: String, _ lines: [String], _ elements: [String]) {
-      block(name) { out in
-        for line in lines { out.line(line) }
-        if out.keepsElementsApart {
-          out.elements[String(name.drop { $0 != " " }.dropFirst())] = Set(elements)
-        } else if !elements.isEmpty {
-          out.line("elements = { \(elements.joined(separator: ", ")) }")
-        }
-      }
-    }
   }
 }

@@ -1,9 +1,8 @@
+internal import Rulesets
 internal import Slices
 
 /// Decides how packet rules get into the kernel. A slice whose rules the kernel refuses keeps its last rules, so that one
 /// bad change delays no other slice. The loader retries when the slice's rules change.
-///
-/// A change of addresses alone edits the elements of sets and maps, and leaves the rules in place.
 ///
 /// Call `begin`, then run each step and pass its result to `advance`, until the step is `.done`.
 public struct RuleLoader: Sendable {
@@ -22,9 +21,7 @@ public struct RuleLoader: Sendable {
   }
 
   private enum Phase: Sendable {
-    /// Loads only what differs. If that fails, the kernel may have other elements than those that were loaded.
-    case editing([String: HostSlice], AccessScript)
-    case loading([String: HostSlice], AccessScript, isRetry: Bool)
+    case loading([String: HostSlice], [TextTable], isRetry: Bool)
     /// Checks a script without any slice. If that fails too, the host is at fault.
     case probing(failure: String)
     /// Looks for the slices that made the load fail. The first of `left` is being checked.
@@ -35,8 +32,7 @@ public struct RuleLoader: Sendable {
   public private(set) var refused: [String: Refusal] = [:]
   /// The rules in force, keyed by slice.
   public private(set) var inForce: [String: HostSlice] = [:]
-  /// The filters of `inForce`.
-  private var access = AccessScript(.host)
+  private var tables = TableLoader<String>()
   private var wanted: [HostSlice] = []
   private var phase: Phase?
 
@@ -46,7 +42,7 @@ public struct RuleLoader: Sendable {
   public mutating func begin(_ slices: [HostSlice]) -> Step {
     wanted = slices
     refused = refused.filter { slices.contains($0.value.slice) }
-    return load(isRetry: false, mayEdit: true)
+    return load(isRetry: false)
   }
 
   /// Returns the next step.
@@ -54,10 +50,14 @@ public struct RuleLoader: Sendable {
   /// - Parameter failure: the reason why the last step failed; `nil` if it succeeded.
   public mutating func advance(failure: String?) -> Step {
     switch (phase.take(), failure) {
-    case (.loading(let rules, let filters, _), nil), (.editing(let rules, let filters), nil):
-      (inForce, access) = (rules, filters)
+    case (.loading(let rules, let loaded, _), nil):
+      inForce = rules
+      for table in loaded { tables.loaded[table.name] = table }
       return .done(failure: nil)
-    case (.editing, _): return load(isRetry: false, mayEdit: false)
+    case (.loading, _) where !tables.loaded.isEmpty:
+      // The kernel may have other elements than those that were loaded.
+      tables = TableLoader()
+      return load(isRetry: false)
     case (.loading(_, _, isRetry: false), let failure?):
       phase = .probing(failure: failure)
       return .check(HostSliceRules.removal)
@@ -85,21 +85,14 @@ public struct RuleLoader: Sendable {
     inForce = [:]
   }
 
-  private mutating func load(isRetry: Bool, mayEdit: Bool) -> Step {
+  private mutating func load(isRetry: Bool) -> Step {
     let slices = wanted.compactMap { refused[$0.slice] == nil ? $0 : inForce[$0.slice] }
     let rules = Dictionary(slices.map { ($0.slice, $0) }) { $1 }
     guard rules != inForce else { return .done(failure: nil) }
-    let filters = HostSliceRules.access(slices)
-    let old = slices.compactMap { inForce[$0.slice] }
-    guard mayEdit, !slices.isEmpty, old.count == slices.count, old.count == inForce.count else {
-      phase = .loading(rules, filters, isRetry: isRetry)
-      return .load(
-        slices.isEmpty ? HostSliceRules.removal : HostSliceRules.ownScript(slices) + filters.text)
-    }
-    let script =
-      (HostSliceRules.edits(from: old, to: slices) ?? HostSliceRules.ownScript(slices))
-      + filters.text(after: access)
-    phase = .editing(rules, filters)
+    if Set(rules.keys) != Set(inForce.keys) { tables = TableLoader() }
+    let new = HostSliceRules.tables(slices)
+    let script = new.compactMap { $0.changes(from: tables.loaded[$0.name])?.script }.joined()
+    phase = .loading(rules, new, isRetry: isRetry)
     return script.isEmpty ? advance(failure: nil) : .load(script)
   }
 
@@ -107,7 +100,7 @@ public struct RuleLoader: Sendable {
     _ left: ArraySlice<HostSlice>, failure: String, hasCulprit: Bool
   ) -> Step {
     guard let next = left.first else {
-      return hasCulprit ? load(isRetry: true, mayEdit: false) : .done(failure: failure)
+      return hasCulprit ? load(isRetry: true) : .done(failure: failure)
     }
     phase = .checking(left: left, failure: failure, hasCulprit: hasCulprit)
     return .check(HostSliceRules.script([next]))

@@ -4,6 +4,7 @@ internal import ConnectionsIO
 internal import Diagnosis
 internal import Host
 internal import POSIX
+internal import Rulesets
 internal import Slices
 internal import Standalone
 
@@ -92,7 +93,7 @@ actor HostConnections {
         return problem = "\(error)"
       }
     }
-    let script = FlowRules.script(borders, hasPrograms: true)
+    let script = FlowRules.table(borders, hasPrograms: true).script
     guard script != loaded?.script else { return }
     isLoading = true
     defer { isLoading = false }

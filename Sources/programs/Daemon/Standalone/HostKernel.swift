@@ -4,6 +4,7 @@ internal import Glibc
 internal import Netlink
 internal import NetlinkIO
 internal import POSIX
+internal import Rulesets
 internal import Slices
 internal import Standalone
 
@@ -31,7 +32,7 @@ enum HostKernel {
     let replies = try NetlinkSocket(.netfilter).request(NFBaseChain.listing, "cannot read nftables")
     let present = Set(NFBaseChain.all(in: replies).map { $0.path.prefix(2).joined(separator: " ") })
     return [
-      HostSliceRules.table, "inet \(AccessScript.table)", GuardTable.table,
+      HostSliceRules.table, "inet \(AccessTable.name)", GuardTable.table,
       "inet \(FlowRules.tableName)",
     ].filter(
       present.contains)

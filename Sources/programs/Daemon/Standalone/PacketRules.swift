@@ -45,7 +45,7 @@ final class PacketRules: Sendable {
 
   /// - Returns: `false` if it failed for a reason of this machine.
   func load(_ slices: [HostSlice]) async -> Bool {
-    // A load may replace one table only, and the other has to be intact then.
+    // A load may only edit the tables, so they have to be intact.
     if slices.contains(where: { inForce[$0.slice] != $0 }) { _ = self.areLost() }
     let (before, fingerprints, areLost) = state.withLock {
       ($0.loader, $0.fingerprints.take(), exchange(&$0.areLost, with: false))
@@ -141,7 +141,7 @@ final class PacketRules: Sendable {
 
   private static func fingerprints(_ loader: RuleLoader) -> [Int?] {
     let isFiltered = loader.inForce.values.contains { $0.access != nil }
-    let tables = [HostSliceRules.table] + (isFiltered ? [AccessScript.table] : [])
+    let tables = [HostSliceRules.table] + (isFiltered ? [AccessTable.name] : [])
     return loader.inForce.isEmpty ? [] : tables.map(HostKernel.fingerprint)
   }
 }

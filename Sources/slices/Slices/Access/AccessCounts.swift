@@ -19,7 +19,7 @@ public struct AccessCounts: Hashable, Sendable {
   /// The flows that a node lists for each slice, direction and family.
   public static let flowLimit = 1_024
   /// The arguments of the `nft` command whose output `init(listing:)` reads.
-  public static let listing = ["-j", "list", "table", "inet", AccessScript.table]
+  public static let listing = ["-j", "list", "table", "inet", AccessTable.name]
 
   /// Keyed by `direction/slice/rule` or `direction/slice/source/destination/protocol/port`.
   private var counts: [String: Int64] = [:]

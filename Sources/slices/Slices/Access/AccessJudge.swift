@@ -1,6 +1,6 @@
 public import Base
 
-/// Finds the rule that lets a connection pass an access filter, as the packet rules of `AccessScript` do.
+/// Finds the rule that lets a connection pass an access filter, as the packet rules of `AccessTable` do.
 public struct AccessJudge: Sendable {
   private struct Table: Sendable {
     var lists: [[AccessFilter.Permit]] = []

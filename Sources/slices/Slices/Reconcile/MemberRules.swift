@@ -1,4 +1,5 @@
 public import Base
+public import Rulesets
 
 /// The nftables maps and rules that give endpoints with a hostname their own source address: the same on standalone hosts
 /// and on Kubernetes nodes.
@@ -30,17 +31,18 @@ public struct MemberRules: Hashable, Sendable {
   public var family: IPAddress.Family { cidr.network.family }
   public var isEmpty: Bool { usual.isEmpty && special.isEmpty }
 
-  public var collections: [EndpointRules.Collection] {
-    let type = family == .v4 ? "ipv4_addr" : "ipv6_addr"
-    let pairs = special.flatMap { target, peers in peers.map { "\(target) . \($0) : \($1)" } }
+  public var sets: [ElementSet] {
+    let type = family.nftType
+    let single = usual.sorted { $0.key < $1.key }.map {
+      ElementSet.Element(.address($0), .address($1))
+    }
+    let pairs = special.sorted { $0.key < $1.key }.flatMap { target, peers in
+      peers.sorted { $0.key < $1.key }.map { ElementSet.Element(.pair(target, $0), .address($1)) }
+    }
     return [
-      .init(
-        head: "map from-\(slice)", lines: ["type \(type) : \(type)"],
-        elements: usual.map { "\($0) : \($1)" }.sorted()),
-      .init(
-        head: "map pair-\(slice)", lines: ["type \(type) . \(type) : \(type)"],
-        elements: pairs.sorted()),
-    ].filter { !$0.elements.isEmpty }
+      ElementSet("from-\(slice)", ["type \(type) : \(type)"], single),
+      ElementSet("pair-\(slice)", ["type \(type) . \(type) : \(type)"], pairs),
+    ].filter { $0.elements?.isEmpty == false }
   }
 
   /// Returns the rules for a chain of type `nat` that translates sources. They go before those for other clients.
