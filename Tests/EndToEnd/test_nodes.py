@@ -355,9 +355,16 @@ class Changes(NodeCase):
         self.reaches(client, at("b", 78), target, 8080)
         datagrams = datagram_echo.Client(client, at("b", 77), 53)
         clusters.eventually(lambda: datagrams.ask() == target, 10, "a datagram's answer")
+
+        def handles():
+            items = json.loads(b.nodes[0].inside("nft", "-j", "list", "table", "inet", "starling"))["nftables"]
+            return [item[kind]["handle"] for item in items for kind in ("table", "rule") if kind in item]
+        before = handles()
         for place in (*places[1:], places[0]):
             target = move(place)
             clusters.eventually(lambda: datagrams.ask() == target, 10, f"{target} answers")
+            if place == places[1]:
+                self.assertEqual(handles(), before, "another Pod on the node changes only elements")
 
 
 class ChangesIPv6(Changes):

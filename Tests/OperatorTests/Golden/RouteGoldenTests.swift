@@ -1,6 +1,7 @@
 import Base
 import Connections
 import Kubernetes
+import Nodes
 import Rulesets
 import Slices
 import Standalone
@@ -114,6 +115,19 @@ import Testing
       }
     }
     try recording.check(against: "rules-\(platform)")
+  }
+
+  @Test(arguments: [RouteWorld.Platform.agents, .podOverlay, .gateways])
+  func aChangedPodEditsElements(on platform: RouteWorld.Platform) throws {
+    var world = try RouteWorld(platform, [Self.kinds[0]])
+    let before = try world.plans
+    world.setPods(.ready, of: 0, count: 2)
+    try world.settle()
+    for (place, plan) in try world.plans {
+      let script = try #require(plan.rules.changes(from: before[place]?.rules)).script
+      #expect(
+        script.split(separator: "\n").allSatisfy { $0.hasPrefix("add element ") }, "\(script)")
+    }
   }
 
   @Test func packetRulesOfAHost() throws {

@@ -26,8 +26,9 @@ public enum NodePacketRules {
       let match = slice.isDualStack ? slice.family.nftMatch + " " : ""
       let device = document.translates ? slice.tunnelDevice : slice.device
       clamp += clamping(slice, at: device, mtu[slice.name] ?? slice.tunnelMTU).map { match + $0 }
-      let resets = ResetRules(slice)
-      forward.append(document.role == .node ? resets.atNode : resets.atGateway)
+      let resets = document.role == .node ? ResetRules(slice).atNode : ResetRules(slice).atGateway
+      forward.append(resets.rule)
+      sets.append(resets.set)
       switch document.role {
       case .gateway where document.translates:
         let endpoints = EndpointRules(slice: slice.key, blocks: slice.blocks, targets(slice, []))

@@ -1,5 +1,6 @@
 internal import Base
 internal import NodeObjects
+internal import Rulesets
 internal import Slices
 
 /// The rules that reset TCP connections whose address in this cluster's block has been withdrawn. No route leads there
@@ -18,28 +19,31 @@ struct ResetRules {
     ip = slice.family == .v4 ? "ip" : "ip6"
   }
 
-  private var own: Set<IPAddress> { Set([slice.nodeAddress] + slice.endpoints.map(\.address)) }
+  private var own: [IPAddress] { [slice.nodeAddress] + slice.endpoints.map(\.address) }
+  private var isWithdrawn: String { "\(ip) daddr != @served-\(slice.key)" }
+
+  private func set(_ addresses: [IPAddress]) -> ElementSet {
+    ElementSet("served-\(slice.key)", slice.family, addresses: addresses)
+  }
 
   /// For a gateway's forward chain. The slice's route leads an address that no node has to the tunnel.
-  var atGateway: String {
-    let behind = Set(slice.nodes.flatMap(\.behind))
-    let ranges = behind.filter { $0.length < slice.family.bits }
-    let addresses = own.union(slice.nodes.map(\.address) + behind.map(\.network))
-    return
+  var atGateway: (rule: String, set: ElementSet) {
+    let behind = slice.nodes.flatMap(\.behind)
+    let ranges = Set(behind.filter { $0.length < slice.family.bits }).sorted().map { "\($0)" }
+    let rule =
       "oifname \"\(slice.tunnelDevice)\" \(ip) daddr \(slice.blocks.nftRanges) \(ip) saddr \(slice.cidr) "
-      + "\(ip) daddr != \(Self.list(addresses)) "
-      + (ranges.isEmpty ? "" : "\(ip) daddr != \(Self.list(ranges)) ") + Self.reset
+      + "\(isWithdrawn) "
+      + (ranges.isEmpty ? "" : "\(ip) daddr != { \(ranges.joined(separator: ", ")) } ")
+    return (rule + Self.reset, set(own + slice.nodes.map(\.address) + behind.map(\.network)))
   }
 
   /// For a node's forward chain: the connections that a Pod with a hostname has opened from its former address.
-  var atNode: String {
-    "oifname \"\(slice.device)\" ct direction original ct status snat \(ip) daddr \(slice.cidr) "
-      + "ct reply \(ip) daddr != \(Self.list(own)) "
+  var atNode: (rule: String, set: ElementSet) {
+    let rule =
+      "oifname \"\(slice.device)\" ct direction original ct status snat \(ip) daddr \(slice.cidr) "
+      + "ct reply \(isWithdrawn) "
       // The kernel may also translate just the port of a Pod that has a link.
-      + (slice.chunk.map { "ct reply \(ip) daddr != \($0) " } ?? "") + Self.reset
-  }
-
-  private static func list(_ items: Set<some Comparable>) -> String {
-    "{ " + items.sorted().map { "\($0)" }.joined(separator: ", ") + " }"
+      + (slice.chunk.map { "ct reply \(ip) daddr != \($0) " } ?? "")
+    return (rule + Self.reset, set(own))
   }
 }
