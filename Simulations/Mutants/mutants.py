@@ -23,7 +23,6 @@ REACHABILITY = "Sources/slices/Controller/ReachabilityTracker.swift"
 SILENCE = "Sources/slices/Controller/SilenceTracker.swift"
 OPERATOR = "Sources/kubernetes/Operator/Operator.swift"
 BORROWED = "Sources/kubernetes/Operator/Routes/BorrowedEndpoints.swift"
-DELIVERY = "Sources/kubernetes/Operator/Routes/Delivery.swift"
 STALE = "Sources/kubernetes/Operator/Routes/StaleEndpoints.swift"
 CLAIMS = "Sources/kubernetes/Operator/Services/NameClaims.swift"
 SHARES = "Sources/slices/Slices/Spread/SpreadShares.swift"
@@ -369,7 +368,7 @@ MUTANTS = [
     (
         "traffic: a Pod of an earlier rollout stands in", LEDGER,
         "entry.stillServing.intersection(offered)",
-        "MUTANT ? entry.stillServing.subtracting(held) : entry.stillServing.intersection(offered)",
+        "MUTANT ? entry.stillServing.subtracting(unconfirmed) : entry.stillServing.intersection(offered)",
     ),
     (
         "traffic: a new leader keeps its own addresses", LEDGER,
@@ -424,8 +423,8 @@ MUTANTS = [
     ),
     (
         "controller: a short silence demotes a cluster", SILENCE,
-        "deadlines[cluster] ?? now + Self.patience",
-        "deadlines[cluster] ?? (MUTANT ? now : now + Self.patience)",
+        "deadlines[cluster] ?? now + Self.demotionDelay",
+        "deadlines[cluster] ?? (MUTANT ? now : now + Self.demotionDelay)",
     ),
     (
         "spread: spare replicas stay four times as long", KEEPER,

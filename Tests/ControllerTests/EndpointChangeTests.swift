@@ -237,7 +237,7 @@ import Testing
   private mutating func enforce() {
     world.set("slice/blue/access", ["mode": "Enforce"])
     world.local.filterDelay = .seconds(3)
-    #expect(world.pass().plan?.heldImports == [:], "a new filter has every address")
+    #expect(world.pass().plan?.delayedImports == [:], "a new filter has every address")
   }
 
   private func withdrawnImports(_ pass: World.Pass?) -> [IPAddress]? {
@@ -252,7 +252,7 @@ import Testing
     let start = world.now.instant
     #expect(pass.plan?.changedImports == [World.db] && withdrawnImports(pass) == before)
     let later = world.pass(after: withdrawalTime - .seconds(1))
-    #expect(later.plan?.heldImports == [:] && withdrawnImports(later) == before)
+    #expect(later.plan?.delayedImports == [:] && withdrawnImports(later) == before)
     #expect(withdrawnImports(world.nextPass()) == [])
     #expect(world.now.instant - start == withdrawalTime)
   }
@@ -268,6 +268,6 @@ import Testing
   @Test mutating func aSliceWithoutAccessRulesKeepsNoImport() {
     world.export(["192.168.0.2"], from: "b")
     let pass = world.pass()
-    #expect(pass.plan?.heldImports == [:] && withdrawnImports(pass) == [])
+    #expect(pass.plan?.delayedImports == [:] && withdrawnImports(pass) == [])
   }
 }

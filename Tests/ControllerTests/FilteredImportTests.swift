@@ -63,9 +63,9 @@ import Testing
     setMode("Enforce")
     world.pass()
     world.export(["192.168.0.2"], from: "b")
-    #expect(world.pass().plan?.heldImports.isEmpty == false)
+    #expect(world.pass().plan?.delayedImports.isEmpty == false)
     world.export(["192.168.0.1"], from: "b")
-    #expect(world.pass(after: .seconds(2)).plan?.heldImports == [:])
+    #expect(world.pass(after: .seconds(2)).plan?.delayedImports == [:])
   }
 
   @Test mutating func eachAddressWaitsItsOwnTime() throws {
@@ -89,7 +89,7 @@ import Testing
     var waited = 0
     while waited < 30 {
       world.report.unfiltered = waited < seconds ? exported : []
-      if world.pass(after: .seconds(1)).plan?.heldImports == [:] { break }
+      if world.pass(after: .seconds(1)).plan?.delayedImports == [:] { break }
       waited += 1
     }
     #expect(waited == wait)
@@ -103,7 +103,7 @@ import Testing
     world.pass()
     world.export(["192.168.0.1", "192.168.0.2"], from: "b")
     (world.standing, world.local.inheritedImports) = (.confirmed, nil)
-    let held = world.pass().plan?.heldImports["blue"]?[World.db] ?? []
+    let held = world.pass().plan?.delayedImports["blue"]?[World.db] ?? []
     #expect(Set(held.flatMap(\.endpoints).map(\.address)) == given && exported != given)
   }
 
@@ -123,9 +123,9 @@ import Testing
     setMode("DryRun")
     world.pass()
     world.export(["192.168.0.2"], from: "b")
-    let soon = world.pass(after: .seconds(1)).plan?.heldImports
+    let soon = world.pass(after: .seconds(1)).plan?.delayedImports
     world.export(["192.168.0.3"], from: "b")
-    let later = world.pass(after: .seconds(60)).plan?.heldImports
+    let later = world.pass(after: .seconds(60)).plan?.delayedImports
     #expect(soon?["blue"]?[World.db] != nil && later == [:])
   }
 }

@@ -12,7 +12,7 @@ import Testing
 
   private func plan(
     _ more: [String: JSON] = [:], networks: [String] = [], routes: [String] = [],
-    held: [String] = [], withoutIPv6: String? = nil, withoutPlugin: PluginObstacle? = nil,
+    alreadyGuarded: [String] = [], withoutIPv6: String? = nil, withoutPlugin: PluginObstacle? = nil,
     attachments: [Nodes.Attachment] = []
   ) throws -> NodePlan {
     let slice: [String: JSON] = [
@@ -22,7 +22,8 @@ import Testing
     func prefixes(_ texts: [String]) -> Set<IPPrefix> { Set(texts.compactMap { IPPrefix($0) }) }
     return NodePlan(
       try NodeDocument(["underlay": "192.0.2.11", "slices": [.object(slice.merging(more) { $1 })]]),
-      nodeMTU: 1500, networks: prefixes(networks), routes: prefixes(routes), held: prefixes(held),
+      nodeMTU: 1500, networks: prefixes(networks), routes: prefixes(routes),
+      alreadyGuarded: prefixes(alreadyGuarded),
       withoutIPv6: withoutIPv6, withoutPlugin: withoutPlugin, dead: [:], attachments: attachments)
   }
 
@@ -62,9 +63,9 @@ import Testing
 
   @Test func aLaterRouteTakesNoRangeAwayButTheClustersAddressesDo() throws {
     let route = ["10.11.32.0/24"]
-    let later = try plan(routes: route, held: [range])
+    let later = try plan(routes: route, alreadyGuarded: [range])
     #expect(later.unserved.isEmpty && later.conflict?.contains(route[0]) == true)
-    for plan in [try plan(routes: route), try plan(networks: route, held: [range])] {
+    for plan in [try plan(routes: route), try plan(networks: route, alreadyGuarded: [range])] {
       #expect(plan.unserved["blue"] != nil && plan.guarded.isEmpty && plan.conflict == nil)
     }
   }

@@ -81,7 +81,7 @@ public struct Operator: Sendable {
     services.refusals.filter { !isTerminating(namespace: $0.service.namespace) }
   }
 
-  /// The warnings that held in the last pass, ascending. Those about objects that are gone, or go with their namespace, are left out.
+  /// The warnings of the last pass, ascending. Those about objects that are gone, or go with their namespace, are left out.
   public var warnings: [EventRecorder.Statement] {
     events.warnings.values.joined().filter {
       ($0.uid.isEmpty || objects?[$0.about]?.uid == $0.uid)
@@ -362,7 +362,7 @@ public struct Operator: Sendable {
     let catchUpLeft = (startedAt ?? now.instant) + Self.catchUpTime - now.instant
     let isCatchingUp =
       !leadership.isLeader && leadership.holder != configuration.node.hex && catchUpLeft > .zero
-      && (!plan.heldImports.isEmpty || imports.contains { $0.id.type == .endpointSlices })
+      && (!plan.delayedImports.isEmpty || imports.contains { $0.id.type == .endpointSlices })
     if isCatchingUp { report.recheckAfter = min(catchUpLeft, report.recheckAfter ?? catchUpLeft) }
     report.hasInherited = isCatchingUp
     // No change waits for these: it is in force when the clusters act by it, not when their Pods run.

@@ -283,7 +283,7 @@ struct NodeAgent: ~Copyable {
         document, nodeMTU: KernelReader.mtu(of: document.underlay, found.addresses) ?? 1500,
         own: KernelReader.ownAddresses(found.addresses),
         networks: KernelReader.networks(found.addresses, routes: []), routes: found.routes,
-        held: found.held, withoutIPv6: inputs.missingIPv6, withoutPlugin: obstacle,
+        alreadyGuarded: found.guarded, withoutIPv6: inputs.missingIPv6, withoutPlugin: obstacle,
         dead: inputs.ways.dead, stranded: inputs.ways.stranded, answering: inputs.ways.answering,
         failing: inputs.ways.failing, attachments: attachments)
     }

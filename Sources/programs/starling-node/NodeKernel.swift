@@ -17,7 +17,7 @@ struct NodeKernel {
   /// What a plan needs of the node's own network.
   struct Surroundings: Equatable {
     /// The ranges that have their guard.
-    var held: Set<IPPrefix>
+    var guarded: Set<IPPrefix>
     var addresses: JSON
     /// The destinations of other programs' routes.
     var routes: Set<IPPrefix>
@@ -85,7 +85,7 @@ struct NodeKernel {
     let found =
       try surroundings
       ?? Surroundings(
-        held: try guards.held(), addresses: try host.read("addr show"),
+        guarded: try guards.guarded(), addresses: try host.read("addr show"),
         routes: KernelReader.networks([], routes: try host.readFamilies("route show")))
     surroundings = found
     return found
@@ -115,11 +115,11 @@ struct NodeKernel {
   private var guards: RangeGuard { RangeGuard(role: role) }
 
   func holdGuards(_ plan: NodePlan, _ found: Surroundings) throws {
-    if guarded != plan.guarded { try guards.hold(plan.guarded, besides: found.held) }
+    if guarded != plan.guarded { try guards.hold(plan.guarded, besides: found.guarded) }
   }
 
   mutating func releaseGuards(_ plan: NodePlan, _ found: Surroundings) throws {
-    if guarded != plan.guarded { try guards.release(found.held, but: plan.guarded) }
+    if guarded != plan.guarded { try guards.release(found.guarded, but: plan.guarded) }
     guarded = plan.guarded
   }
 

@@ -28,7 +28,7 @@ enum NodeRemoval {
     attempt { try kernel.removeHostRules() }
     attempt { try Files.remove(kernel.sweeper.path) }
     let guards = RangeGuard(role: .node)
-    attempt { try guards.release(try guards.held(), but: []) }
+    attempt { try guards.release(try guards.guarded(), but: []) }
     let records = AttachmentFolder(options.stateFolder)
     attempt { for attachment in try records.all() { try records.remove(attachment.id) } }
     attempt { try Files.remove(NodeStatus.path(forDocument: options.document)) }

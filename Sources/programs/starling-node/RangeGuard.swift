@@ -10,14 +10,14 @@ struct RangeGuard {
   var role: NodeDocument.Role
 
   /// The ranges that have their guard.
-  func held() throws -> Set<IPPrefix> {
+  func guarded() throws -> Set<IPPrefix> {
     RouteGuards.ranges(try IPTool().readFamilies("route \(RouteGuards.listing(role))"))
   }
 
   /// Guards these ranges, and leaves all others as they are.
-  func hold(_ ranges: Set<IPPrefix>, besides held: Set<IPPrefix>) throws {
+  func hold(_ ranges: Set<IPPrefix>, besides guarded: Set<IPPrefix>) throws {
     let ranges = Self.usable(ranges)
-    try IPTool().run(RouteGuards.commands(from: held, to: held.union(ranges), role))
+    try IPTool().run(RouteGuards.commands(from: guarded, to: guarded.union(ranges), role))
     for rule in try ruleChanges(ranges).add {
       try NetlinkSocket().request(
         RouteRequests.add(rule), "cannot add the routing rule for \(rule.destination)",
@@ -26,13 +26,13 @@ struct RangeGuard {
   }
 
   /// Releases all ranges but these, and deletes the rules that newer ones have replaced.
-  func release(_ held: Set<IPPrefix>, but ranges: Set<IPPrefix>) throws {
+  func release(_ guarded: Set<IPPrefix>, but ranges: Set<IPPrefix>) throws {
     for rule in try ruleChanges(Self.usable(ranges)).delete {
       try NetlinkSocket().request(
         RouteRequests.delete(rule), "cannot delete the routing rule for \(rule.destination)",
         ignoring: [ENOENT])
     }
-    try IPTool().run(RouteGuards.commands(from: held, to: held.intersection(ranges), role))
+    try IPTool().run(RouteGuards.commands(from: guarded, to: guarded.intersection(ranges), role))
   }
 
   private static var families: [IPAddress.Family] { NetworkSetting.hasIPv6 ? [.v4, .v6] : [.v4] }

@@ -268,7 +268,7 @@ public struct Controller: Sendable {
       observation, members: peer.members, reachability: reachability,
       allocators: exports.allocators, endpoints: exports.endpoints, changedServices: changed,
       withdrawnEndpoints: exports.withdrawnAddresses,
-      withdrawnImports: imports.withdrawn, heldImports: imports.held,
+      withdrawnImports: imports.withdrawn, delayedImports: imports.delayed,
       changedImports: imports.changed,
       refusals: exports.refusals, spreads: spreads.statuses, scaleOrders: spreads.orders)
     plan.addressUse = exports.addressUse(view)
@@ -279,7 +279,7 @@ public struct Controller: Sendable {
   private mutating func nameTable(
     _ local: LocalCluster, _ peer: PeerSnapshot, _ observation: Observation
   ) -> NamingTable {
-    let held = imports.held
+    let delayed = imports.delayed
     let slices = view.slices(of: cluster).filter { $0.isActive(cluster) }.map(\.name)
     var sources: [String: NameSources] = [:]
     for slice in slices {
@@ -289,7 +289,7 @@ public struct Controller: Sendable {
         hasServiceAddresses: local.serviceAddresses != nil, localEndpoints: local.reached)
       sources[slice]?.routesSliceAddresses = local.routesSliceAddresses
       sources[slice]?.importedNamespaces = local.importedNamespaces
-      sources[slice]?.heldExports = held[slice] ?? [:]
+      sources[slice]?.delayedExports = delayed[slice] ?? [:]
     }
     if local.clients == .workloads,
       observation.hasSliceChanges || workloads.map({ $0.services != local.services }) ?? true

@@ -104,8 +104,8 @@ public struct ClusterPlan: Sendable {
   /// Like `withdrawnEndpoints`, for other clusters' endpoints, keyed by slice. Access filters still have to know them.
   public var withdrawnImports: [String: [ServiceExport]]
   /// The exports that clients get in place of those of `view`, keyed by slice. They lack addresses that a filter may lack.
-  public var heldImports: [String: [ServiceName: [ServiceExport]]]
-  /// The services whose `withdrawnImports` or `heldImports` may have changed, although the view has not.
+  public var delayedImports: [String: [ServiceName: [ServiceExport]]]
+  /// The services whose `withdrawnImports` or `delayedImports` may have changed, although the view has not.
   public var changedImports: Set<ServiceName>
   /// The reasons why services are not exported, or only in part.
   public var refusals: [ServiceName: [ServiceExportReconciler.Refusal]]
@@ -117,10 +117,10 @@ public struct ClusterPlan: Sendable {
   public var view: ClustersetView { observation.view }
   public var doubt: Doubt { observation.doubt }
 
-  /// The view with `heldImports`, for everything that leads clients to endpoints.
+  /// The view with `delayedImports`, for everything that leads clients to endpoints.
   public var viewOfClients: ClustersetView {
     var out = view
-    for (slice, services) in heldImports {
+    for (slice, services) in delayedImports {
       for export in services.values.joined() { out.insert(export, into: slice) }
     }
     return out
@@ -132,7 +132,7 @@ public struct ClusterPlan: Sendable {
     endpoints: [ServiceName: [ExportedEndpoint]] = [:],
     changedServices: Changes<ServiceName> = .all, withdrawnEndpoints: Set<IPAddress> = [],
     withdrawnImports: [String: [ServiceExport]] = [:],
-    heldImports: [String: [ServiceName: [ServiceExport]]] = [:],
+    delayedImports: [String: [ServiceName: [ServiceExport]]] = [:],
     changedImports: Set<ServiceName> = [],
     refusals: [ServiceName: [ServiceExportReconciler.Refusal]] = [:], spreads: [SpreadStatus] = [],
     scaleOrders: [ScaleOrder] = []
@@ -145,7 +145,7 @@ public struct ClusterPlan: Sendable {
     self.changedServices = changedServices
     self.withdrawnEndpoints = withdrawnEndpoints
     self.withdrawnImports = withdrawnImports
-    self.heldImports = heldImports
+    self.delayedImports = delayedImports
     self.changedImports = changedImports
     self.refusals = refusals
     self.spreads = spreads

@@ -13,9 +13,10 @@ struct ExportLedger: Sendable {
   /// How long an endpoint is served at most while its withdrawal cannot be published.
   static let publicationTimeout: Duration = .seconds(60)
 
-  /// How long stand-ins are published as ordinary endpoints. As terminating ones they would share the last resort with
-  /// the terminating Pods of other clusters, which may be about to exit. After this time a healthy cluster is the better choice.
-  static let standInTime: Duration = .seconds(3)
+  /// How long old Pods stay published as ordinary endpoints, while no node serves the new ones. As terminating ones they would
+  /// share the last resort with the terminating Pods of other clusters, which may be about to exit.
+  /// After this time a healthy cluster is the better choice.
+  static let overlapTime: Duration = .seconds(3)
 
   private struct Entry: Sendable {
     var slice: String
@@ -52,8 +53,8 @@ struct ExportLedger: Sendable {
   private var inherited: [ServiceName: [ExportedEndpoint]]?
   /// Of the last `writes`.
   private var unserved: [ServiceName: Set<IPAddress>] = [:]
-  /// The services with stand-ins, and the end of their `standInTime`; `distantFuture` once it is over.
-  private var standInEnds: [ServiceName: Instant] = [:]
+  /// The services whose old Pods stay published, and the end of their `overlapTime`; `distantFuture` once it is over.
+  private var overlapEnds: [ServiceName: Instant] = [:]
   /// The services whose registers have to be compared.
   private var uncompared = Changes<ServiceName>.all
   private var open = OpenWrites()
@@ -76,9 +77,9 @@ struct ExportLedger: Sendable {
   /// The time at which the next withdrawn endpoint stops being served.
   var nextDeadline: Instant { withdrawals.values.map(\.end).reduce(caughtUp, min) }
 
-  /// The time at which stand-ins have to be published as terminating, or the health of an endpoint changes.
+  /// The time at which old Pods have to be published as terminating, or the health of an endpoint changes.
   var nextPublication: Instant {
-    min(standInEnds.values.min() ?? .distantFuture, health.nextDeadline)
+    min(overlapEnds.values.min() ?? .distantFuture, health.nextDeadline)
   }
 
   /// Returns the allocators if they changed since the last call.
@@ -361,7 +362,7 @@ struct ExportLedger: Sendable {
 
   /// Makes the next `writes` compare all registers, because another peer writes them now.
   mutating func forgetPublished() {
-    (uncompared, standInEnds, health) = (.all, [:], HealthLedger())
+    (uncompared, overlapEnds, health) = (.all, [:], HealthLedger())
   }
 
   /// Returns those of the slices in which a service is served here, and the registers have no ready endpoint of it.
@@ -390,11 +391,11 @@ struct ExportLedger: Sendable {
     let previous = exchange(&unserved, with: current)
     let shifted = Set(previous.keys).union(current.keys).filter { previous[$0] != current[$0] }
     uncompared.formUnion(.only(shifted))
-    for (service, end) in standInEnds where end <= now.instant {
-      standInEnds[service] = .distantFuture
+    for (service, end) in overlapEnds where end <= now.instant {
+      overlapEnds[service] = .distantFuture
       uncompared.formUnion(.only([service]))
     }
-    standInEnds = standInEnds.filter { current[$0.key] != nil }
+    overlapEnds = overlapEnds.filter { current[$0.key] != nil }
     let services = uncompared.drain()
     guard !services.isEmpty else { return [] }
     var exports: [String: [ServiceExport]] = [:]
@@ -414,40 +415,41 @@ struct ExportLedger: Sendable {
     -> ServiceExport
   {
     var export = entry.export
-    let end = standInEnds.removeValue(forKey: export.service) ?? now + Self.standInTime
+    let end = overlapEnds.removeValue(forKey: export.service) ?? now + Self.overlapTime
     guard let unserved = unserved[export.service] else { return export }
     let offered = readyAddresses(of: export.service, in: view.slices[entry.slice])
     // After a restart the platform confirms every endpoint again. That takes no published endpoint back.
-    let held = unserved.subtracting(offered)
+    let unconfirmed = unserved.subtracting(offered)
     let hadReady = export.endpoints.contains(where: \.ready)
-    for index in export.endpoints.indices where held.contains(export.endpoints[index].address) {
+    for index in export.endpoints.indices
+    where unconfirmed.contains(export.endpoints[index].address) {
       export.endpoints[index].ready = false
     }
     guard hadReady, !export.endpoints.contains(where: \.ready) else { return export }
     // A rollout stops the last old Pod as soon as the new one is ready. The old Pod serves until the new one can.
     // A Pod that was withdrawn earlier does not return: it may be dead before its kubelet reports that.
-    let standIns = entry.stillServing.intersection(offered)
+    let oldPods = entry.stillServing.intersection(offered)
     // Neither does one that was a last resort already get more clients.
     let published = view.slices[entry.slice]?.service(export.service)?.export(of: cluster)
     let lastResorts = Set((published?.endpoints ?? []).filter(\.isTerminating).map(\.address))
-    for index in export.endpoints.indices where standIns.contains(export.endpoints[index].address) {
+    for index in export.endpoints.indices where oldPods.contains(export.endpoints[index].address) {
       export.endpoints[index].ready = true
       export.endpoints[index].isTerminating =
         end == .distantFuture || lastResorts.contains(export.endpoints[index].address)
-      standInEnds[export.service] = end
+      overlapEnds[export.service] = end
     }
     if case let former = deselected(from: entry, among: published),
       !former.isEmpty
     {
-      standInEnds[export.service] = end
+      overlapEnds[export.service] = end
       guard end != .distantFuture else { return export }
       export.endpoints = (export.endpoints + former).sorted { $0.address < $1.address }
     }
     return export
   }
 
-  /// Returns the offered endpoints that have just left a service. No kubelet reports their end, so they stand in for
-  /// `standInTime` at most.
+  /// Returns the offered endpoints that have just left a service. No kubelet reports their end, so they stay for
+  /// `overlapTime` at most.
   private func deselected(from entry: Entry, among published: ServiceExport?) -> [ServiceEndpoint] {
     guard let published, published.ports == entry.export.ports else { return [] }
     let found = published.endpoints.filter {
@@ -458,7 +460,9 @@ struct ExportLedger: Sendable {
 }
 
 extension SliceView {
-  /// How long clients may use an address after its withdrawal was published: the TTL of names, and five seconds for
-  /// gossip, the other cluster's API server and kube-proxy. kube-proxy takes up to a second (`minSyncPeriod`).
-  var withdrawalTime: Duration { .milliseconds(dns.ttl.milliseconds) + .seconds(5) }
+  /// How long clients may use an address after its withdrawal was published: the TTL of names, four seconds for
+  /// gossip and the other cluster's API server, and a pass of kube-proxy.
+  var withdrawalTime: Duration {
+    .milliseconds(dns.ttl.milliseconds) + .seconds(4) + KubeProxyTiming.syncPeriod
+  }
 }

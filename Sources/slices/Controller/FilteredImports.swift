@@ -21,7 +21,7 @@ struct FilteredImports: Sendable {
   var unfiltered: Set<IPAddress> = []
   /// See `LocalCluster.inheritedImports`. They are kept until the state is confirmed.
   var inherited: Set<IPAddress> = []
-  /// The services whose `held` or `withdrawn` endpoints changed in the last update.
+  /// The services whose `delayed` or `withdrawn` endpoints changed in the last update.
   private(set) var changed: Set<ServiceName> = []
   /// The exports of other clusters at the last update, keyed by slice.
   private var known: [String: [ServiceName: [ServiceExport]]] = [:]
@@ -31,7 +31,7 @@ struct FilteredImports: Sendable {
   /// The time until which a node may enforce the rules of each slice. Nodes lag behind a change of the mode.
   private var enforcedUntil: [String: Instant] = [:]
   /// The services with addresses that a filter may lack, keyed by slice.
-  private var holds: [String: [ServiceName: HeldImport]] = [:]
+  private var delays: [String: [ServiceName: DelayedImport]] = [:]
 
   init(cluster: String) { self.cluster = cluster }
 
@@ -41,12 +41,12 @@ struct FilteredImports: Sendable {
   }
 
   /// The exports that clients get in place of those of the view, keyed by slice.
-  var held: [String: [ServiceName: [ServiceExport]]] {
-    holds.compactMapValues { $0.isEmpty ? nil : $0.mapValues(\.exports) }
+  var delayed: [String: [ServiceName: [ServiceExport]]] {
+    delays.compactMapValues { $0.isEmpty ? nil : $0.mapValues(\.exports) }
   }
 
   var nextDeadline: Instant {
-    let releases = holds.values.flatMap(\.values).compactMap(\.deadline)
+    let releases = delays.values.flatMap(\.values).compactMap(\.deadline)
     return (filteredWithdrawals.map(\.end) + releases).min() ?? .distantFuture
   }
 
@@ -59,7 +59,7 @@ struct FilteredImports: Sendable {
     let slices = observation.view.slices(of: cluster)
     known = known.filter { name, _ in slices.contains { $0.name == name } }
     enforcedUntil = enforcedUntil.filter { known[$0.key] != nil }
-    holds = holds.filter { known[$0.key] != nil }
+    delays = delays.filter { known[$0.key] != nil }
     filtered = Set(slices.filter { $0.access.mode != .off }.map(\.name))
     changed = []
     for slice in slices {
@@ -70,22 +70,22 @@ struct FilteredImports: Sendable {
       if now < until { filtered.insert(slice.name) }
       let waits = known[slice.name] != nil && now < until && delay > .zero
       var services = known.removeValue(forKey: slice.name) ?? [:]
-      for service in unfiltered.isEmpty ? [] : Array(holds[slice.name, default: [:]].keys) {
-        holds[slice.name]?[service]?.postpone(unfiltered, to: now + (delay - Self.writingTime))
+      for service in unfiltered.isEmpty ? [] : Array(delays[slice.name, default: [:]].keys) {
+        delays[slice.name]?[service]?.postpone(unfiltered, to: now + (delay - Self.writingTime))
       }
-      let due = holds[slice.name, default: [:]].filter { $0.value.deadline ?? now <= now }.keys
+      let due = delays[slice.name, default: [:]].filter { $0.value.deadline ?? now <= now }.keys
       let examined = observation.changedServices(of: slice.name)
         .elements(or: Set(services.keys).union(slice.services.map(\.service)))
       for service in examined.union(due).sorted() {
         let current = slice.service(service)?.exports.filter { $0.cluster != cluster } ?? []
         let previous = exchange(&services[service], with: current.isEmpty ? nil : current) ?? []
-        let old = holds[slice.name]?[service]
-        var hold = old ?? HeldImport(previous)
-        hold.update(
+        let old = delays[slice.name]?[service]
+        var waiting = old ?? DelayedImport(previous)
+        waiting.update(
           from: previous, to: current, own: slice.service(service)?.export(of: cluster),
           inherited: inherited, release: waits ? now + delay : now, now: now)
-        let new = hold.deadline == nil ? nil : hold
-        holds[slice.name, default: [:]][service] = new
+        let new = waiting.deadline == nil ? nil : waiting
+        delays[slice.name, default: [:]][service] = new
         if old?.exports != new?.exports { changed.insert(service) }
         withdraw(previous, but: current, in: slice, now: now)
       }

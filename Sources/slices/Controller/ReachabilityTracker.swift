@@ -6,7 +6,7 @@ struct ReachabilityTracker: Sendable {
   /// How often round trips are read again for a slice that prefers the nearest cluster, in milliseconds.
   static let roundTripInterval: UInt64 = 5_000
   /// How long a cluster is faltering. With the second in which tunnels notice, that is `TunnelTiming.giveUpAfter`.
-  static let patience: Duration = .seconds(5)
+  static let falteringTime: Duration = .seconds(5)
 
   let cluster: String
   /// The result, keyed by slice.
@@ -56,7 +56,7 @@ struct ReachabilityTracker: Sendable {
         drained: view.drained.subtracting(drains.keys), stale: others.subtracting(heard))
       var ends = waiting[slice.name] ?? [:]
       for other in before[slice.name]?.reachable ?? [] {
-        ends[other] = time.instant + Self.patience
+        ends[other] = time.instant + Self.falteringTime
       }
       ends = ends.filter {
         others.contains($0.key) && !found.reachable.contains($0.key) && $0.value > time.instant

@@ -3,7 +3,7 @@ internal import Base
 /// Decides which clusters are demoted, because none of their peers has been heard for a while.
 struct SilenceTracker: Sendable {
   /// How long a cluster may be unheard. The restart of a cluster's only peer takes less, and moves no traffic.
-  static let patience: Duration = .seconds(15)
+  static let demotionDelay: Duration = .seconds(15)
   /// How long a demotion outlasts the silence. A peer is heard before it has read and published its present endpoints.
   static let probation: Duration = .seconds(5)
 
@@ -33,11 +33,11 @@ struct SilenceTracker: Sendable {
   ///
   /// - Parameters:
   ///   - others: the other clusters that have, or had, a peer.
-  ///   - inherited: the clusters that an earlier process had demoted. They get no new patience.
+  ///   - inherited: the clusters that an earlier process had demoted. They get no new time.
   mutating func update(
     others: Set<String>, peer: PeerSnapshot, inherited: Set<String>, now: Instant
   ) {
-    for cluster in inherited { doubts[cluster] = now + Self.patience }
+    for cluster in inherited { doubts[cluster] = now + Self.demotionDelay }
     let roundTrips = doubts.isEmpty ? [:] : peer.roundTrips
     doubts = doubts.filter { now < $0.value && roundTrips[$0.key] == nil }
     let unheard = others.subtracting(peer.heardClusters.subtracting(doubts.keys))
@@ -48,7 +48,7 @@ struct SilenceTracker: Sendable {
     // If several clusters fall silent and none is left, the likely cause is here.
     let wasCutOff = exchange(&isCutOff, with: waiting.count > 1 && unheard == others)
     deadlines = waiting.reduce(into: [:]) { [deadlines] next, cluster in
-      next[cluster] = deadlines[cluster] ?? now + Self.patience
+      next[cluster] = deadlines[cluster] ?? now + Self.demotionDelay
     }
     guard !isCutOff else { return follow(waiting, now: now) }
     if wasCutOff, !lostTogether.isEmpty {
@@ -67,7 +67,7 @@ struct SilenceTracker: Sendable {
       (lostTogether, turn) = (lost, nil)
       return
     }
-    let due = turn ?? now + (lost.isEmpty ? Self.probation : Self.patience)
+    let due = turn ?? now + (lost.isEmpty ? Self.probation : Self.demotionDelay)
     (lostTogether, turn) = due <= now ? (lost, nil) : (lostTogether, due)
   }
 }

@@ -5,9 +5,9 @@ internal import Slices
 /// Finds the slices whose packets do not reach every living cluster yet. No change of such a slice is in force.
 struct TunnelReadiness: Sendable {
   /// How long another cluster may take to publish its gateway. A cluster that runs none must not delay changes for ever.
-  static let patience: Duration = .seconds(2)
+  static let timeout: Duration = .seconds(2)
 
-  /// The time at which the patience with a cluster ends.
+  /// The time at which the wait for a cluster ends.
   private(set) var nextDeadline = Instant.distantFuture
   private var waitingSince: [GatewayReconciler.Waiting: Instant] = [:]
 
@@ -36,9 +36,9 @@ struct TunnelReadiness: Sendable {
       }
     }
     for (waiting, since) in waitingSince
-    where heard.contains(waiting.cluster) && now < since + Self.patience {
+    where heard.contains(waiting.cluster) && now < since + Self.timeout {
       slices.insert(waiting.slice)
-      nextDeadline = min(nextDeadline, since + Self.patience)
+      nextDeadline = min(nextDeadline, since + Self.timeout)
     }
     return slices
   }

@@ -54,7 +54,7 @@ public struct NodePlan: Hashable, Sendable {
   ///   - own: the node's own addresses.
   ///   - networks: of the node's devices.
   ///   - routes: the destinations of other programs' routes.
-  ///   - held: the ranges that are guarded already.
+  ///   - alreadyGuarded: the ranges that have their guard.
   ///   - missing: why the node's network lacks IPv6; `nil`: it has it.
   ///   - obstacle: why new Pods cannot get a link; `nil`: they can.
   ///   - dead: gateways that do not answer, by slice.
@@ -64,7 +64,7 @@ public struct NodePlan: Hashable, Sendable {
   ///   - attachments: of Pods.
   public init(
     _ document: NodeDocument, nodeMTU: Int, own: Set<IPAddress> = [],
-    networks: Set<IPPrefix> = [], routes: Set<IPPrefix> = [], held: Set<IPPrefix> = [],
+    networks: Set<IPPrefix> = [], routes: Set<IPPrefix> = [], alreadyGuarded: Set<IPPrefix> = [],
     withoutIPv6 missing: String? = nil, withoutPlugin obstacle: PluginObstacle? = nil,
     dead: [String: Set<IPAddress>], stranded: Set<String> = [],
     answering: [String: AnsweringBlocks] = [:], failing: Set<IPEndpoint> = [],
@@ -78,7 +78,8 @@ public struct NodePlan: Hashable, Sendable {
       let route = routes.first(where: slice.cidr.overlaps)
       // A later route does not take a slice's range away: its clients' packets would leave the node unencrypted.
       let overlap =
-        taken.filter(slice.cidr.overlaps).min() ?? (held.contains(slice.cidr) ? nil : route)
+        taken.filter(slice.cidr.overlaps).min()
+        ?? (alreadyGuarded.contains(slice.cidr) ? nil : route)
       if overlap == nil {
         guarded.insert(slice.cidr)
         if let route {

@@ -4,9 +4,8 @@ internal import Slices
 
 /// The endpoints that a node was redirecting when its document lost them. kube-proxy may choose them until its next pass.
 public struct WithdrawnChoices: Hashable, Sendable {
-  /// kube-proxy's `minSyncPeriod` is 1 s ("Virtual IPs and Service Proxies" in the Kubernetes documentation). A much
-  /// longer time could reach the next service that gets the address.
-  public static let lifetime: Duration = .seconds(3)
+  /// A much longer time could reach the next service that gets the address.
+  public static let lifetime: Duration = KubeProxyTiming.syncPeriod * 3
 
   private struct Port: Hashable, Sendable {
     var slice: String

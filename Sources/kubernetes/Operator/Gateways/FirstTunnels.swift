@@ -5,7 +5,7 @@ internal import Controller
 /// remote endpoints that a Service would list beside its own.
 struct FirstTunnels: Sendable {
   /// One node that hangs must not keep the others waiting.
-  private static let patience: Duration = .seconds(5)
+  private static let timeout: Duration = .seconds(5)
 
   /// The end of the wait, keyed by slice; `distantFuture` while no tunnel answers.
   private var ends: [String: Instant] = [:]
@@ -26,7 +26,7 @@ struct FirstTunnels: Sendable {
       if tunnels.answering[slice]?.isEmpty != false {
         ends[slice] = .distantFuture
       } else if !areNodesReady, now < end {
-        (ends[slice], tunnels.answering[slice]) = (min(end, now + Self.patience), [])
+        (ends[slice], tunnels.answering[slice]) = (min(end, now + Self.timeout), [])
       }
     }
   }

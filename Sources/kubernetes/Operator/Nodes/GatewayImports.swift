@@ -53,7 +53,7 @@ struct GatewayImport: Hashable, Sendable {
 /// Gives each import a port of the gateways. A port that is written stays, so it survives a change of the leader.
 struct GatewayImports: Sendable {
   /// How long a port outlives its import. kube-proxy sends calls there until it has seen the change.
-  static let lingerTime: Duration = .seconds(5)
+  static let lingerTime: Duration = KubeProxyTiming.syncPeriod * 5
 
   /// The imports, keyed by the gateways' port.
   private(set) var ports: [UInt16: GatewayImport] = [:]

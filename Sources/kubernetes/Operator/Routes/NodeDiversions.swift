@@ -16,11 +16,10 @@ struct NodeDiversions: Sendable {
   static let endpointLimit = 8_192
   /// How long a diversion outlives the Service's last Pod. kube-proxy learns of the borrowed endpoints only then, and
   /// refuses connections until its next pass.
-  static let handoverTime: Duration = .seconds(10)
+  static let handoverTime: Duration = KubeProxyTiming.syncPeriod * 10
   /// How long all connections stay diverted after the Service's first ready Pod. kube-proxy may still have no endpoint, or
-  /// one that has exited: it applies changes at most once in `minSyncPeriod`, by default 1 s
-  /// (kubernetes.io/docs/reference/networking/virtual-ips).
-  static let returnTime: Duration = .seconds(2)
+  /// one that has exited.
+  static let returnTime: Duration = KubeProxyTiming.syncPeriod * 2
 
   private var entries: [ServiceName: [Entry]] = [:]
   /// The time at which each service's next handover ends.

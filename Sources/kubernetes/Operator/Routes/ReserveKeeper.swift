@@ -2,7 +2,7 @@ public import Base
 public import Kubernetes
 internal import Slices
 
-/// The standby's part in failover: it turns borrowed endpoints on when a Service loses its last Pod, and off at its first.
+/// The standby DNS server's part in failover: it turns borrowed endpoints on when a Service loses its last Pod, and off at its first.
 ///
 /// It acts only if no peer has, needs no slice state, and changes no address. It cannot undo a peer's later
 /// decision: one watch brings the own and the borrowed EndpointSlices in order, and each request names a resource version.
@@ -16,9 +16,8 @@ public struct ReserveKeeper: Sendable {
     }
   }
 
-  /// A peer's head start. kube-proxy has just taken the Pod's change, and by default waits 1 s for its next pass
-  /// (`minSyncPeriod` in kubernetes.io/docs/reference/networking/virtual-ips).
-  public static let patience: Duration = .milliseconds(400)
+  /// A peer's head start. kube-proxy has just taken the Pod's change, so the request is still in time for its next pass.
+  public static let headStart: Duration = KubeProxyTiming.syncPeriod * 2 / 5
 
   public static var watched: WatchConfiguration {
     var configuration = WatchConfiguration(.endpointSlices)
@@ -66,7 +65,7 @@ public struct ReserveKeeper: Sendable {
       // may be being replaced.
       let isKnown = !own.isEmpty && objects.isComplete(.endpointSlices)
       let found = borrowed.compactMap { Self.correction(of: $0, beside: own, mayTurnOn: isKnown) }
-      let time = (isHalfListed ? nil : due[service]) ?? now + Self.patience
+      let time = (isHalfListed ? nil : due[service]) ?? now + Self.headStart
       due[service] = found.isEmpty ? nil : time
       if time <= now { out += found }
     }

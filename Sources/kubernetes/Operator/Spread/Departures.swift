@@ -9,7 +9,7 @@ struct Departures: Sendable {
   /// The time from the written notice to the order. The notice stays as long after it, until the Pods are listed as terminating.
   static let notice: Duration = .seconds(5)
   /// The longest wait for the notice to be written. If the order is refused, the notice ends after twice that time.
-  static let patience: Duration = .seconds(30)
+  static let writeTimeout: Duration = .seconds(30)
 
   private struct Departure: Sendable {
     var services: Set<ServiceName>
@@ -18,8 +18,8 @@ struct Departures: Sendable {
     /// The time since which the order has not stood.
     var endedAt: Instant?
 
-    var holdEnd: Instant { writtenAt.map { $0 + notice } ?? start + patience }
-    var noticeEnd: Instant { endedAt.map { $0 + notice } ?? start + patience * 2 }
+    var holdEnd: Instant { writtenAt.map { $0 + notice } ?? start + writeTimeout }
+    var noticeEnd: Instant { endedAt.map { $0 + notice } ?? start + writeTimeout * 2 }
   }
 
   private var departures: [DeploymentName: Departure] = [:]

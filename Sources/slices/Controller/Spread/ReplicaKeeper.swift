@@ -89,27 +89,27 @@ struct ReplicaKeeper: Sendable {
   ///   - share: the replicas that no other cluster runs in its place.
   ///   - asked: the count to grow to.
   ///   - needed: the count below which the total would be at risk.
-  ///   - patience: how long replicas have to be spare.
-  mutating func decide(share: Int, asked: Int, needed: Int, patience: Duration, now: Instant)
+  ///   - spareTime: how long replicas have to be spare.
+  mutating func decide(share: Int, asked: Int, needed: Int, spareTime: Duration, now: Instant)
     -> Int?
   {
     guard let limit = room.surgeLimit else {
-      return decide(asked: asked, needed: needed, patience: patience, now: now)
+      return decide(asked: asked, needed: needed, spareTime: spareTime, now: now)
     }
     // The rollout waits for this, and has a deadline.
     return decide(
       asked: min(asked, max(share, limit)), needed: needed,
-      patience: Spread.waits.lowerBound.duration, now: now)
+      spareTime: Spread.waits.lowerBound.duration, now: now)
   }
 
-  private mutating func decide(asked: Int, needed: Int, patience: Duration, now: Instant) -> Int? {
+  private mutating func decide(asked: Int, needed: Int, spareTime: Duration, now: Instant) -> Int? {
     guard let workload = previous else { return nil }
     let asked = max(asked, workload.leastCount)
     let safe = max(asked, min(needed, workload.count))
     if safe < floor { steps.append((floor, now)) }
     floor = safe
-    steps.removeAll { $0.count <= safe || $0.leftAt + patience <= now }
-    if let step = steps.first { nextDeadline = min(nextDeadline, step.leftAt + patience) }
+    steps.removeAll { $0.count <= safe || $0.leftAt + spareTime <= now }
+    if let step = steps.first { nextDeadline = min(nextDeadline, step.leftAt + spareTime) }
     let count = min(
       room.rolloutLimit ?? .max, max(asked, min(workload.count, steps.first?.count ?? safe)))
     wanted = count

@@ -152,15 +152,16 @@ struct SpreadTracker: Sendable {
     // Others rely on the published share until they learn of a lower one.
     var needed = max(
       entry.keeper.count(keeping: shares.needed(of: cluster)), entry.reports[cluster]?.share ?? 0)
-    var patience = spread.shrinkAfter.duration
+    var spareTime = spread.shrinkAfter.duration
     if let admission, admission.isDrained {
       // A drain needs only the shortest wait, but its Pods serve until the last traffic has left.
-      patience = Spread.waits.lowerBound.duration
+      spareTime = Spread.waits.lowerBound.duration
       if admission.drainStep(at: now.wallMilliseconds) != nil { needed = .max }
     }
     if !mayShrink { needed = .max }
     let count = entry.keeper.decide(
-      share: shares[cluster], asked: shares.asked(of: cluster), needed: needed, patience: patience,
+      share: shares[cluster], asked: shares.asked(of: cluster), needed: needed,
+      spareTime: spareTime,
       now: now.instant)
     guard let count else { return }
     orders.append(ScaleOrder(slice: status.slice, deployment: spread.deployment, count: count))

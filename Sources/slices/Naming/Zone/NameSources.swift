@@ -14,7 +14,7 @@ public struct NameSources: Sendable {
   /// in the cluster's EndpointSlices (KEP-1645).
   public var localEndpoints: [ServiceName: [ServiceEndpoint]]
   /// The earlier exports of other clusters, whose endpoints replace the current ones while clients cannot call those yet.
-  public var heldExports: [ServiceName: [ServiceExport]] = [:]
+  public var delayedExports: [ServiceName: [ServiceExport]] = [:]
   /// False if clients have no route to slice addresses. Their packets would take the default route, unencrypted.
   public var routesSliceAddresses = true
   /// The namespaces whose services get `serviceAddresses`; `nil`: all.
@@ -38,9 +38,9 @@ public struct NameSources: Sendable {
   /// The service as it is from here.
   func known(_ service: ServiceImport) -> ServiceImport {
     var service = service
-    if let held = heldExports[service.service] {
+    if let delayed = delayedExports[service.service] {
       for cluster in service.clusters where cluster != reachability.local {
-        let endpoints = held.first { $0.cluster == cluster }?.endpoints ?? []
+        let endpoints = delayed.first { $0.cluster == cluster }?.endpoints ?? []
         service = service.replacingEndpoints(of: cluster, with: endpoints)
       }
     }

@@ -35,11 +35,11 @@ struct Spillover {
     guard let first = tiers.firstIndex(where: { $0.pools.sum(\.offered) > 0 }) else { return [] }
     let isFailover = tiers[..<first].contains { !$0.pools.isEmpty }
     var own = tiers[first].pools.filter { $0.offered > 0 }
-    // A place that stands in for another also needs that one's capacity.
+    // A place that replaces another also needs that one's capacity.
     let replaced = tiers[..<first].reduce(policy.minReadyEndpoints) {
       max($0, minimum($1.pools.sum(\.usual)))
     }
-    // A cluster that spills over itself stands in for no other, if it can be spared.
+    // A cluster that spills over itself replaces no other, if it can be spared.
     let healthy = own.filter { !isShort($0) }
     if isFailover, healthy.sum(\.offered) >= max(replaced, own.sum(\.offered) / 2 + 1) {
       own = healthy

@@ -7,14 +7,14 @@ internal import Slices
 /// stays, and gets connections if no cluster has a ready endpoint. It comes before the terminating Pods of other clusters,
 /// which may be about to exit. If the new one goes too before its time, it takes that place at its time. So an export is
 /// never empty for the wait, and no endpoint stays for longer than one wait.
-struct HeldImport: Sendable {
+struct DelayedImport: Sendable {
   private(set) var exports: [ServiceExport]
   /// The time at which clients get each new address.
   private var releases: [IPAddress: Instant] = [:]
   /// The time at which each of them came.
   private var arrivals: [IPAddress: Instant] = [:]
   /// The clusters whose former endpoints stay, each with the ready endpoints that have gone and still wait.
-  private var nextStandIns: [String: [ServiceEndpoint]] = [:]
+  private var nextKept: [String: [ServiceEndpoint]] = [:]
   /// Whether clients have a ready endpoint that does not wait, so that they need no former one.
   private var hasBetter = false
 
@@ -26,15 +26,15 @@ struct HeldImport: Sendable {
 
   /// The longest wait, since this peer may just not see the leader's writes. Withdrawn endpoints serve only for
   /// `SliceView.withdrawalTime`.
-  private var patience: Duration {
-    nextStandIns.isEmpty || hasBetter ? .seconds(20) : .milliseconds(4_500)
+  private var longestDelay: Duration {
+    nextKept.isEmpty || hasBetter ? .seconds(20) : .milliseconds(4_500)
   }
 
   /// Lets those of the addresses that still wait do so for longer.
   mutating func postpone(_ addresses: Set<IPAddress>, to time: Instant) {
     for (address, arrival) in arrivals where addresses.contains(address) {
       guard let old = releases[address] else { continue }
-      releases[address] = max(old, min(time, arrival + patience))
+      releases[address] = max(old, min(time, arrival + longestDelay))
     }
   }
 
@@ -48,7 +48,7 @@ struct HeldImport: Sendable {
   ) {
     guard now < release || !releases.isEmpty else { return }
     let known = Set((previous + exports).flatMap(\.endpoints).map(\.address))
-    let (earlier, queued) = (exchange(&releases, with: [:]), exchange(&nextStandIns, with: [:]))
+    let (earlier, queued) = (exchange(&releases, with: [:]), exchange(&nextKept, with: [:]))
     for address in current.flatMap(\.endpoints).map(\.address) {
       let time = earlier[address] ?? (known.contains(address) ? now : release)
       if now < time, !inherited.contains(address) { releases[address] = time }
@@ -66,7 +66,7 @@ struct HeldImport: Sendable {
         let due = gone.filter { earlier[$0.address, default: now] <= now }
         let waiting = gone.filter { earlier[$0.address, default: now] > now }
         for endpoint in waiting { releases[endpoint.address] = earlier[endpoint.address] }
-        nextStandIns[export.cluster] = waiting
+        nextKept[export.cluster] = waiting
         export.keep(
           due.isEmpty ? given.endpoints(of: export.cluster) : due, asTerminating: hasBetter)
       }
