@@ -28,7 +28,7 @@ public enum FlowRules {
     var (calls, answers) = ([String](), [String]())
     for family in Set(borders.map(\.cidr.network.family)).sorted() {
       let own = borders.filter { $0.cidr.network.family == family }
-      let ip = family == .v4 ? "ip" : "ip6"
+      let ip = family.nftName
       func isRemote(_ field: String) -> String {
         "\(field) \(Set(own.map(\.cidr)).sorted().nftRanges) "
           + "\(field) != \(Set(own.flatMap(\.blocks)).sorted().nftRanges)"
@@ -36,7 +36,7 @@ public enum FlowRules {
       calls.append("ct direction original \(isRemote("\(ip) daddr")) goto first")
       answers += [
         "ct direction reply \(isRemote("\(ip) saddr")) tcp flags & (syn | rst) != 0 \(log)",
-        "ct state related meta l4proto \(family == .v4 ? "icmp" : "icmpv6") "
+        "ct state related meta l4proto \(family.nftICMP) "
           + "\(isRemote("ct reply \(ip) saddr")) \(log)",
       ]
     }

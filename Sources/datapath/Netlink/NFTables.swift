@@ -9,13 +9,7 @@ public import Rulesets
 public typealias NFTable = RuleTable<[NFTerm]>
 
 extension NFTable {
-  /// One transaction that replaces the table of this name, or deletes it if `chains` is empty.
-  public var replacement: [UInt8] {
-    let removal: [Step] = [(.newTable, { _ in }), (.deleteTable, { _ in })]
-    return transaction(removal + (chains.isEmpty ? [] : creation))
-  }
-
-  /// Returns one transaction like `replacement`, after which the sets that stay still have their elements.
+  /// Returns one transaction that replaces the table, or deletes it if `chains` is empty. The sets that stay keep their elements.
   ///
   /// - Parameters:
   ///   - chains: the replies to `chainListing`.
@@ -23,7 +17,10 @@ extension NFTable {
   public func replacement(chains present: [NetlinkReply], sets: [NetlinkReply]) -> [UInt8] {
     let wanted = Set(Self.sets(of: chains).map(\.name))
     let found = contents(sets).compactMap { $0[2].map(NetlinkReply.text) }
-    guard found.contains(where: wanted.contains) else { return replacement }
+    guard found.contains(where: wanted.contains) else {
+      return transaction(
+        [(.newTable, { _ in }), (.deleteTable, { _ in })] + (chains.isEmpty ? [] : creation))
+    }
     // Without a chain, it deletes all rules of the table (`nf_tables_delrule`).
     var steps: [Step] = [(.deleteRule, { _ in })]
     for name in contents(present).compactMap({ $0[3] }) {

@@ -39,7 +39,7 @@ public struct ElementSet: Hashable, Sendable {
 
   public struct Element: Hashable, Sendable, CustomStringConvertible {
     var key: Datum
-    /// `nil` in a set.
+    /// The value in a map.
     var value: Datum?
 
     public init(_ key: Datum, _ value: Datum? = nil) { (self.key, self.value) = (key, value) }
@@ -98,4 +98,9 @@ public struct ElementSet: Hashable, Sendable {
 extension IPAddress.Family {
   /// The type of an address in a set.
   public var nftType: String { self == .v4 ? "ipv4_addr" : "ipv6_addr" }
+  /// The name of the family's header in a rule.
+  public var nftName: String { self == .v4 ? "ip" : "ip6" }
+  public var nftICMP: String { self == .v4 ? "icmp" : "icmpv6" }
+  /// The match for packets of the family.
+  public var nftMatch: String { self == .v4 ? "meta nfproto ipv4" : "meta nfproto ipv6" }
 }

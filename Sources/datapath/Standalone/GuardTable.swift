@@ -70,7 +70,7 @@ public enum GuardTable {
       })
   }
 
-  private static func ip(_ range: IPPrefix) -> String { range.network.family == .v4 ? "ip" : "ip6" }
+  private static func ip(_ range: IPPrefix) -> String { range.network.family.nftName }
 
   /// Stops what a route or a routing rule of another program leads past the tunnel. Networks of the host that lie in
   /// the range keep working, and so do connections that came from outside of the slice.

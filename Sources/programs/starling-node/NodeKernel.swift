@@ -26,13 +26,10 @@ struct NodeKernel {
   var role: NodeDocument.Role
   var namespace: String
   var namespacePath: String
-  private var hostTable = HostTable()
-  private var retryTable = HostTable()
+  private var hostTables = HostTables()
   /// The first of `RetryRules.candidates` that the kernel has not refused.
   private var retryCandidate = 0
-  private var flowTable = HostTable()
   private(set) var sweeper: ConnectionSweeper
-  private var diversionTable = DiversionTable()
   private var rules = InnerRules()
   /// The rules that UDP flows were last compared with.
   private var members: [MemberRules] = []
@@ -78,10 +75,7 @@ struct NodeKernel {
       (surroundings, guarded, link) = (nil, nil, nil)
       if role == .gateway { forgetInner() }
     }
-    if role == .node, watch.haveTablesChanged() {
-      (hostTable.isDoubted, retryTable.isDoubted, diversionTable.isDoubted) = (true, true, true)
-      flowTable.isDoubted = true
-    }
+    if role == .node, watch.haveTablesChanged() { hostTables.trusted = [] }
     let found =
       try surroundings
       ?? Surroundings(
@@ -94,8 +88,7 @@ struct NodeKernel {
   /// Makes the next pass list everything.
   mutating func distrust() {
     (surroundings, guarded) = (nil, nil)
-    (hostTable.isDoubted, retryTable.isDoubted, diversionTable.isDoubted) = (true, true, true)
-    flowTable.isDoubted = true
+    hostTables.trusted = []
     forgetInner()
     rules.forgetCounts()
   }
@@ -268,7 +261,7 @@ struct NodeKernel {
 
   /// Loads the rules of the node's own network.
   mutating func loadHostRules(_ plan: NodePlan) throws {
-    guard role == .node, try hostTable.load(plan.hostRules), hasHostLink else { return }
+    guard role == .node, try hostTables.load(plan.hostRules), hasHostLink else { return }
     // Without these rules the cluster's plugin masqueraded new flows to the link's address, and the agent drops such
     // flows for as long as they send. The kernel forgets them with the address, which `apply` puts back.
     link = nil
@@ -278,15 +271,15 @@ struct NodeKernel {
   /// Returns why the diversions cannot be loaded; `nil` if they are. Slices work without them, so a kernel that lacks
   /// their modules stops nothing else.
   ///
-  /// - Parameter verifies: see `DiversionTable.load`.
+  /// - Parameter verifies: see `HostTables.load`.
   mutating func loadDiversions(_ plan: NodePlan, verifies: Bool) -> String? {
     do {
-      if role == .node, try diversionTable.load(plan.diversionRules, verifies: verifies) {
+      if role == .node, try hostTables.load(plan.diversionRules, verifies: verifies) {
         hostWatch?.expectTransaction()
       }
       return nil
     } catch {
-      _ = try? diversionTable.load(DiversionRules())
+      _ = try? hostTables.load(DiversionRules())
       return "\(error); without Linux 5.4 and its modules nft_numgen and nft_hash, "
         + "a Service's own Pods keep their share of its ordinary name"
     }
@@ -295,10 +288,10 @@ struct NodeKernel {
   mutating func loadRetries(_ plan: NodePlan) throws {
     guard role == .node else { return }
     do {
-      try retryTable.load(plan.retries ? RetryRules.candidates[retryCandidate] : RetryRules.empty)
+      try hostTables.load(plan.retries ? RetryRules.candidates[retryCandidate] : RetryRules.empty)
     } catch let error as SystemError where [ENOENT, EOPNOTSUPP].contains(error.code) {
       guard plan.retries, retryCandidate + 1 < RetryRules.candidates.count else { throw error }
-      try retryTable.load(RetryRules.candidates[retryCandidate + 1])
+      try hostTables.load(RetryRules.candidates[retryCandidate + 1])
       retryCandidate += 1
       throw error
     }
@@ -326,7 +319,7 @@ struct NodeKernel {
 
   /// Loads a table of `FlowRules` in the node's own network.
   mutating func loadFlowTable(_ table: NFTable) throws {
-    if role == .node { try flowTable.load(table) }
+    if role == .node { try hostTables.load(table) }
   }
 
   /// Ends the connections that changed access rules no longer allow. Call it after `loadRules`.
@@ -384,7 +377,7 @@ struct NodeKernel {
     return try inside { try rules.accessCounts(watch) }
   }
 
-  mutating func firewallProblem() throws -> String? { try hostTable.firewallProblem() }
+  mutating func firewallProblem() throws -> String? { try hostTables.firewallProblem() }
 
   // MARK: Pods' links
 
@@ -406,9 +399,9 @@ struct NodeKernel {
   }
 
   mutating func removeHostRules() throws {
-    _ = try diversionTable.load(DiversionRules())
-    try retryTable.load(RetryRules.empty)
-    try flowTable.load(FlowRules.emptyTable)
-    try hostTable.load(HostRules.empty)
+    _ = try hostTables.load(DiversionRules())
+    for table in [RetryRules.empty, FlowRules.emptyTable, HostRules.empty] {
+      try hostTables.load(table)
+    }
   }
 }

@@ -1,6 +1,7 @@
 internal import Base
 internal import Netlink
 internal import NodeObjects
+internal import Rulesets
 internal import Slices
 
 /// The rules that give a new connection to one port its endpoint.
@@ -30,7 +31,7 @@ struct EndpointChoice: Hashable, Sendable {
 
   /// The choice as one rule of a text table, for all new clients. It keeps no sessions.
   var mapRule: String {
-    let (ip, count) = (family == .v4 ? "ip" : "ip6", targets.count)
+    let (ip, count) = (family.nftName, targets.count)
     let number =
       switch method {
       case .random: "numgen random mod \(count)"

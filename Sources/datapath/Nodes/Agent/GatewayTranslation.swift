@@ -11,7 +11,7 @@ internal import Slices
 /// packets between Pods.
 struct GatewayTranslation {
   private let slice: SlicePart
-  private let ip: String
+  private var ip: String { slice.family.nftName }
   private let tunnel: String
   /// Those without an affinity.
   private let imports: [SlicePart.Import]
@@ -27,7 +27,6 @@ struct GatewayTranslation {
 
   init(_ slice: SlicePart) {
     self.slice = slice
-    ip = slice.family == .v4 ? "ip" : "ip6"
     tunnel = "\"\(slice.tunnelDevice)\""
     imports = (slice.imports ?? []).filter { !$0.targets.isEmpty && !$0.sessions.isSticky }.sorted {
       $0.port < $1.port
@@ -97,7 +96,7 @@ struct GatewayTranslation {
         "\(remote) oifname \(siblings) \(ip) daddr \(slice.blocks.nftRanges) accept",
         "iifname \(siblings) \(ip) saddr \(slice.cidr) ct direction reply \(isKnown) accept",
         "\(remote) \(isKnown) accept",
-        "\(remote) ct status dnat meta l4proto \(slice.family == .v4 ? "icmp" : "icmpv6") accept",
+        "\(remote) ct status dnat meta l4proto \(slice.family.nftICMP) accept",
       ]
       + EndpointRules.accepting("\(remote) ct status dnat", slice: slice.key, family: slice.family)
       + EndpointRules.refusal(remote) + [

@@ -48,7 +48,8 @@ public enum NodePacketRules {
         prerouting += endpoints.translation
         let members = members(slice, attachments)
         sets += members.sets
-        postrouting += members.translation("ct original \(family(slice)) daddr \(slice.cidr)")
+        postrouting += members.translation(
+          "ct original \(slice.family.nftName) daddr \(slice.cidr)")
         postrouting += source(slice)
         forward += waiting(slice, attachments)
         if slice.overlay == .service {
@@ -85,7 +86,7 @@ public enum NodePacketRules {
       // The agent believes the pings of gateways.
       let forged = document.slices.filter { !$0.gateways.isEmpty }.map { slice in
         let gateways = slice.gateways.map { "\($0.address)" }.joined(separator: ", ")
-        return "iifname != \"\(slice.device)\" \(family(slice)) saddr { \(gateways) } drop"
+        return "iifname != \"\(slice.device)\" \(slice.family.nftName) saddr { \(gateways) } drop"
       }
       let rules = ["iifname \"lo\" accept"] + forged + open
       return Chain("input", .filter, .input, priority: 0, isDropping: true, rules: rules)
@@ -127,14 +128,6 @@ public enum NodePacketRules {
       filter: filter(slice, attachments))
     for link in links { out.pods[link.address] = "\(link.namespace)/\(link.pod)" }
     return out
-  }
-
-  private static func family(_ slice: SlicePart) -> String {
-    slice.family == .v4 ? "ip" : "ip6"
-  }
-
-  private static func icmp(_ slice: SlicePart) -> String {
-    slice.family == .v4 ? "icmp" : "icmpv6"
   }
 
   private static func sets(
@@ -183,7 +176,7 @@ public enum NodePacketRules {
 
   /// What comes from the node's own network has no address in the slice but the node's.
   private static func source(_ slice: SlicePart) -> [String] {
-    let ip = family(slice)
+    let ip = slice.family.nftName
     let own = "iifname \"\(agentLink)\" \(ip) saddr @src-\(slice.key)"
     let to = "snat \(ip) to \(slice.nodeAddress)"
     return [
@@ -197,14 +190,14 @@ public enum NodePacketRules {
   /// own, which other packets do not pass.
   private static func arriving(_ slice: SlicePart) -> [String] {
     [
-      "\(family(slice)) saddr != \(slice.cidr) drop", "ct state established,related accept",
-      "ct status dnat meta l4proto \(icmp(slice)) accept",
+      "\(slice.family.nftName) saddr != \(slice.cidr) drop", "ct state established,related accept",
+      "ct status dnat meta l4proto \(slice.family.nftICMP) accept",
     ] + exported(slice, "ct status dnat") + EndpointRules.refusal(slice.family.nftMatch)
   }
 
   /// Overlay `service`, for what the node's own network brings: sources of member namespaces.
   private static func leaving(_ slice: SlicePart) -> [String] {
-    let ip = family(slice)
+    let ip = slice.family.nftName
     let link = "iifname \"\(agentLink)\""
     return [
       "\(link) oifname \"\(slice.device)\" ct direction reply ct state established,related accept",
@@ -225,7 +218,7 @@ public enum NodePacketRules {
 
   /// Addresses stay as they are; a Pod's link carries its own address only.
   private static func pod(_ slice: SlicePart) -> [String] {
-    let ip = family(slice)
+    let ip = slice.family.nftName
     let from = "iifname . \(ip) saddr @pods-\(slice.key)"
     let to = "oifname . \(ip) daddr @pods-\(slice.key)"
     let device = "\"\(slice.device)\""
@@ -251,7 +244,7 @@ public enum NodePacketRules {
 
   /// Between tunnel and nodes, and between nodes, nothing else.
   private static func gateway(_ slice: SlicePart) -> [String] {
-    let ip = family(slice)
+    let ip = slice.family.nftName
     let nodes = "\"\(slice.device)\""
     let tunnel = "\"\(slice.tunnelDevice)\""
     return [

@@ -10,14 +10,11 @@ internal import Slices
 /// be ahead of the document, and is left to be sent again.
 struct ResetRules {
   private let slice: SlicePart
-  private let ip: String
+  private var ip: String { slice.family.nftName }
 
   private static let reset = "tcp flags & (syn | rst) == 0 reject with tcp reset"
 
-  init(_ slice: SlicePart) {
-    self.slice = slice
-    ip = slice.family == .v4 ? "ip" : "ip6"
-  }
+  init(_ slice: SlicePart) { self.slice = slice }
 
   private var own: [IPAddress] { [slice.nodeAddress] + slice.endpoints.map(\.address) }
   private var isWithdrawn: String { "\(ip) daddr != @served-\(slice.key)" }

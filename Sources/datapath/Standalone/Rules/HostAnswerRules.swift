@@ -21,7 +21,7 @@ struct HostAnswerRules {
         && (endpoint.ports.isEmpty || endpoint.ports.contains { $0.transport == .udp })
     }
     guard !servers.isEmpty else { return }
-    let (ip, type) = slice.cidr.network.family == .v4 ? ("ip", "ipv4_addr") : ("ip6", "ipv6_addr")
+    let (ip, type) = (slice.family.nftName, slice.family.nftType)
     // A set for each address: nftables 1.0.6 crashes on a map from several fields into a header.
     for (number, target) in Set(servers.map(\.target)).sorted().enumerated() {
       let asked = "asked-\(number)-\(slice.slice)"

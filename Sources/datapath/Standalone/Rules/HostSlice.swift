@@ -37,6 +37,7 @@ public struct HostSlice: Hashable, Sendable {
     sourceRanges.prefix(16).map { $0.address(at: 2) ?? $0.network } + sources
   }
 
+  var family: IPAddress.Family { cidr.network.family }
   /// All of the cluster's blocks.
   public var blocks: [IPPrefix] { [block] + furtherBlocks }
 
@@ -92,10 +93,10 @@ public struct HostSlice: Hashable, Sendable {
     twin.gatewayAddress = prefix.embedding(gatewayAddress)
     return [self, twin].map { whole in
       var part = whole
-      part.sources.removeAll { $0.family != whole.cidr.network.family }
-      part.sourceRanges.removeAll { $0.network.family != whole.cidr.network.family }
-      part.masqueraded.removeAll { $0.family != whole.cidr.network.family }
-      part.endpoints.removeAll { $0.address.family != whole.cidr.network.family }
+      part.sources.removeAll { $0.family != whole.family }
+      part.sourceRanges.removeAll { $0.network.family != whole.family }
+      part.masqueraded.removeAll { $0.family != whole.family }
+      part.endpoints.removeAll { $0.address.family != whole.family }
       return part
     }
   }

@@ -75,31 +75,27 @@ public enum HostSliceRules {
     return TextTable("starling", sets: all, chains: chains.filter { !$0.rules.isEmpty })
   }
 
-  private static func family(_ slice: HostSlice) -> String {
-    slice.cidr.network.family == .v4 ? "ip" : "ip6"
-  }
-
   /// Both families share the device, and neither may refuse the packets of the other.
   private static func arrival(_ slice: HostSlice) -> String {
     "iifname \"\(slice.device)\""
-      + (slice.ipv6Cidr == nil ? "" : " \(slice.cidr.network.family.nftMatch)")
+      + (slice.ipv6Cidr == nil ? "" : " \(slice.family.nftMatch)")
   }
 
   private static func sources(_ slice: HostSlice) -> [ElementSet] {
-    let (family, ranges) = (slice.cidr.network.family, slice.sourceRanges)
+    let (family, ranges) = (slice.family, slice.sourceRanges)
     return [ElementSet("src-\(slice.slice)", family, addresses: slice.sources)]
       + (ranges.isEmpty ? [] : [ElementSet("net-\(slice.slice)", family, prefixes: ranges)])
   }
 
   /// Matches a call to an endpoint of the own cluster.
   static func local(_ slice: HostSlice) -> String {
-    "ct status dnat ct original \(family(slice)) daddr \(slice.blocks.nftRanges)"
+    "ct status dnat ct original \(slice.family.nftName) daddr \(slice.blocks.nftRanges)"
   }
 
   /// Sources become the node's slice address on their way out, and on their way to an endpoint of
   /// the own cluster too: it would answer a neighbour directly, past the translation.
   private static func source(_ slice: HostSlice) -> [String] {
-    let ip = family(slice)
+    let ip = slice.family.nftName
     let own = sourceSets(slice).map { "\(ip) saddr \($0) snat \(ip) to \(slice.nodeAddress)" }
     // The gateway lets only TCP and ICMP back to the device's own address.
     let device =
@@ -115,25 +111,24 @@ public enum HostSliceRules {
 
   /// Matches a packet whose source may not enter the slice.
   static func stranger(_ slice: HostSlice) -> String {
-    sourceSets(slice).map { "\(family(slice)) saddr != \($0)" }.joined(separator: " ")
+    sourceSets(slice).map { "\(slice.family.nftName) saddr != \($0)" }.joined(separator: " ")
   }
 
   private static func masquerading(_ slice: HostSlice) -> [String] {
     guard !slice.masqueraded.isEmpty else { return [] }
     let list = slice.masqueraded.map(\.description).joined(separator: ", ")
-    return ["ct status dnat ct original \(family(slice)) daddr { \(list) } masquerade"]
+    return ["ct status dnat ct original \(slice.family.nftName) daddr { \(list) } masquerade"]
   }
 
   /// Into the cluster: to exported endpoints at exported ports only, from slice addresses only. Into
   /// the slice: from sources of member namespaces only, wherever it goes.
   private static func filter(_ slice: HostSlice) -> [String] {
-    let ip = family(slice)
+    let ip = slice.family.nftName
     let device = arrival(slice)
-    let icmp = slice.cidr.network.family == .v4 ? "icmp" : "icmpv6"
     return [
       "\(device) \(ip) saddr != \(slice.cidr) drop",
       "\(device) ct state established,related accept",
-      "\(device) ct status dnat meta l4proto \(icmp) accept",
+      "\(device) ct status dnat meta l4proto \(slice.family.nftICMP) accept",
     ] + exported(slice, from: device) + EndpointRules.refusal(device) + [
       "ct direction original ct original \(ip) daddr \(slice.cidr) \(stranger(slice)) drop"
     ]
@@ -141,17 +136,16 @@ public enum HostSliceRules {
 
   /// The node itself offers nothing to a slice but replies and an echo.
   private static func input(_ slice: HostSlice) -> [String] {
-    let icmp = slice.cidr.network.family == .v4 ? "icmp" : "icmpv6"
     let device = arrival(slice)
     return [
       "\(device) ct state established,related accept",
-      "\(device) meta l4proto \(icmp) accept",
+      "\(device) meta l4proto \(slice.family.nftICMP) accept",
       // A workload in the node's own network: translated to an address of the node.
     ] + exported(slice, from: device) + EndpointRules.refusal(device)
   }
 
   private static func exported(_ slice: HostSlice, from device: String) -> [String] {
     EndpointRules.accepting(
-      "\(device) ct status dnat", slice: slice.slice, family: slice.cidr.network.family)
+      "\(device) ct status dnat", slice: slice.slice, family: slice.family)
   }
 }

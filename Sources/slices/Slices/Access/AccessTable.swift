@@ -92,7 +92,7 @@ public struct AccessTable {
     var family: IPAddress.Family
     var isEnforced: Bool
     var ends: Bool
-    var ip: String { family == .v4 ? "ip" : "ip6" }
+    var ip: String { family.nftName }
 
     /// The name of a ServiceAccount can be too long for that of a set.
     func set(_ group: String) -> String {
@@ -199,7 +199,7 @@ public struct AccessTable {
       out +=
         "meta l4proto \(port.transport.rawValue.lowercased()) \(dialled) \(port.port) "
     }
-    if permit.isPing { out += "meta l4proto \(part.family == .v4 ? "icmp" : "icmpv6") " }
+    if permit.isPing { out += "meta l4proto \(part.family.nftICMP) " }
     guard let group = permit.group else { return [out] }
     return setNames(of: group, part).map { "\(part.ip) saddr @\($0) \(out)" }
   }

@@ -51,8 +51,3 @@ extension SliceNetwork {
     other?.ranges.first { ranges.contains(where: $0.overlaps) }
   }
 }
-
-extension IPAddress.Family {
-  /// The nftables match for packets of the family.
-  public var nftMatch: String { self == .v4 ? "meta nfproto ipv4" : "meta nfproto ipv6" }
-}

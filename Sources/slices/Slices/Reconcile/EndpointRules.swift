@@ -20,7 +20,7 @@ public struct EndpointRules: Sendable {
   /// - Parameter match: what each rule begins with.
   public static func accepting(_ match: String, slice: String, family: IPAddress.Family) -> [String]
   {
-    let address = family == .v4 ? "ip daddr" : "ip6 daddr"
+    let address = "\(family.nftName) daddr"
     return [
       "\(match) \(address) . meta l4proto . th dport @open-\(slice) accept",
       "\(match) \(address) @portless-\(slice) meta l4proto { tcp, udp, sctp } accept",
@@ -43,8 +43,7 @@ public struct EndpointRules: Sendable {
   /// - Parameter blocks: the blocks of one family that contain the endpoints' addresses.
   public init(slice: String, blocks: [IPPrefix], _ endpoints: [Endpoint]) {
     let (family, block) = (blocks.first?.network.family ?? .v6, blocks.nftRanges)
-    let (isV4, type) = (family == .v4, family.nftType)
-    let ip = isV4 ? "ip" : "ip6"
+    let (ip, type) = (family.nftName, family.nftType)
     let targets = endpoints.map { Element(.address($0.address), .address($0.target)) }
     let open = endpoints.flatMap { endpoint in
       endpoint.ports.map {
@@ -80,7 +79,7 @@ public struct EndpointRules: Sendable {
     let setZone = "ct original zone set \(ip) daddr map @zone-\(slice)"
     // Errors about datagrams belong to their connections: the protocol is in the header that they quote.
     let errors =
-      isV4
+      family == .v4
       ? "icmp type { destination-unreachable, time-exceeded, parameter-problem } @th,136,8 17"
       : "icmpv6 type { destination-unreachable, packet-too-big, time-exceeded, parameter-problem } "
         + "@th,112,8 17"

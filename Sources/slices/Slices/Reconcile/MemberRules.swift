@@ -49,7 +49,7 @@ public struct MemberRules: Hashable, Sendable {
   ///
   /// - Parameter match: what each rule begins with.
   public func translation(_ match: String) -> [String] {
-    let ip = family == .v4 ? "ip" : "ip6"
+    let ip = family.nftName
     let start = "\(match) snat \(ip) to \(ip) saddr"
     return (special.isEmpty ? [] : ["\(start) . ct original \(ip) daddr map @pair-\(slice)"])
       + (usual.isEmpty ? [] : ["\(start) map @from-\(slice)"])
