@@ -23,8 +23,8 @@ import Testing
     world.settle()
   }
 
-  private var diversions: [Diversion] {
-    (world.planners["a"]?.routes[Self.web]?.diversions ?? []).filter { !$0.isHandover }
+  private var diversions: [NodeDiversion] {
+    (world.planners["a"]?.routes[Self.web]?.diversions ?? []).filter { !$0.isHandover }.map(\.rule)
   }
 
   private var listed: Int { world.borrowedSlices("web").flatMap(\.endpoints).count }
@@ -190,7 +190,7 @@ import Testing
     weigh(a: 50, b: 50)
     #expect(diversions.map(\.permille) == [500] && world.borrowed("web") == [])
     let diversion = try #require(diversions.first)
-    #expect("\(diversion.address):\(diversion.port)" == "10.96.0.9:80" && diversion.local == [])
+    #expect("\(diversion.clusterIP)" == "10.96.0.9:80" && diversion.local == [])
     #expect(diversion.targets.map { world.cluster(of: $0.address, "web") } == ["b", "b"])
     world.drained = ["a"]
     world.settle()
@@ -204,6 +204,7 @@ import Testing
     try world.annotate("web", span: "true")
     weigh(a: 50, b: 50)
     #expect(world.borrowed("web") == ["b", "b"] && diversions.map(\.permille) == [0])
+    #expect(diversions.first?.targets == [], "targets without a share are left out")
     #expect(diversions.first?.local.map { "\($0)" } == Self.pods.map { "\($0):8080" })
     weigh(a: 33, b: 66)
     #expect(diversions.map(\.permille) == [333])

@@ -1,8 +1,9 @@
 import Base
 import Kubernetes
-import Operator
 import Slices
 import Testing
+
+@testable import Operator
 
 /// The requests of a peer in a cluster that has another release of the MCS types. The fields of each release are those of
 /// its tag in kubernetes-sigs/mcs-api, `config/crd`.

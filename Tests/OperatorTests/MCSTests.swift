@@ -1,10 +1,11 @@
 import Base
 import Controller
 import Kubernetes
-import Operator
 import Replication
 import Slices
 import Testing
+
+@testable import Operator
 
 /// The API cases of the public MCS conformance suite, and what they leave out.
 @Suite struct MCSTests {

@@ -1,9 +1,10 @@
 import Base
 import Kubernetes
-import Operator
 import Replication
 import Slices
 import Testing
+
+@testable import Operator
 
 /// What clients of cluster `a` get under the ordinary name of a Service.
 extension MCSWorld {

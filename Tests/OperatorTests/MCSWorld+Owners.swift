@@ -1,7 +1,8 @@
 import Base
 import Kubernetes
-import Operator
 import Slices
+
+@testable import Operator
 
 /// What the owners of the namespace `shop` do and see in cluster `a`.
 extension MCSWorld {

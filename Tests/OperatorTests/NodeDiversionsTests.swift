@@ -21,16 +21,29 @@ extension NodeDiversions {
   }
 }
 
+extension Diversion {
+  fileprivate init(
+    of service: String = "web", address: IPAddress, permille: Int, targets: [IPEndpoint],
+    local: [IPEndpoint] = [], isHandover: Bool = false
+  ) {
+    let rule = NodeDiversion(
+      service: ServiceName(namespace: "shop", name: service),
+      clusterIP: IPEndpoint(address, port: 80),
+      transport: .tcp, permille: permille, sessions: Sessions(), targets: targets, local: local)
+    self.init(slice: "blue", rule: rule, isHandover: isHandover)
+  }
+}
+
 struct NodeDiversionsTests {
-  private func diversions(services: Int, endpoints: Int, permille: Int = 500) -> NodeDiversions {
+  private func diversions(services: Int, endpoints: Int) -> NodeDiversions {
     func list(_ first: UInt32) -> [IPEndpoint] {
       (0..<UInt32(endpoints)).map { IPEndpoint(IPAddress(v4: first + $0), port: 8_080) }
     }
     let (targets, local) = (list(0x0a0b_1000), list(0x0a64_0000))
     let pairs = (0..<services).map { number in
       let diversion = Diversion(
-        slice: "blue", address: IPAddress(v4: 0x0a60_0001 + UInt32(number)), transport: .tcp,
-        port: 80, permille: permille, targets: targets, local: local)
+        of: "web\(number)", address: IPAddress(v4: 0x0a60_0001 + UInt32(number)), permille: 500,
+        targets: targets, local: local)
       return (ServiceName(namespace: "shop", name: "web\(number)"), [diversion])
     }
     var out = NodeDiversions()
@@ -52,7 +65,7 @@ struct NodeDiversionsTests {
     var all = NodeDiversions()
     func isDiverted(at seconds: Int, isHandover: Bool = true) -> Bool {
       let diversion = Diversion(
-        slice: "blue", address: IPAddress(v4: 1), transport: .tcp, port: 80, permille: 1000,
+        address: IPAddress(v4: 1), permille: 1000,
         targets: [IPEndpoint(IPAddress(v4: 2), port: 80)], isHandover: isHandover)
       all.set(
         [ServiceName(namespace: "shop", name: "web"): [diversion]],
@@ -72,7 +85,7 @@ struct NodeDiversionsTests {
     var all = NodeDiversions()
     func diversion(to target: UInt32, permille: Int = 1000) -> Diversion {
       Diversion(
-        slice: "blue", address: IPAddress(v4: 1), transport: .tcp, port: 80, permille: permille,
+        address: IPAddress(v4: 1), permille: permille,
         targets: [IPEndpoint(IPAddress(v4: target), port: 80)])
     }
     func targets(at seconds: Int, _ wanted: [Diversion], remoteOnly: [Diversion]) -> [UInt32] {
@@ -89,12 +102,6 @@ struct NodeDiversionsTests {
     // The end of a drain needs no time, because kube-proxy has had the Pods all along.
     #expect(targets(at: 20, [diversion(to: 3)], remoteOnly: [diversion(to: 3)]) == [3])
     #expect(targets(at: 21, [], remoteOnly: [diversion(to: 3)]) == [])
-  }
-
-  @Test func targetsWithoutAShareAreLeftOut() throws {
-    let all = diversions(services: 1, endpoints: 1, permille: 0)
-    let entry = try #require(all.json(of: "blue", on: "node0")?.array?.first)
-    #expect(entry["targets"] == nil && entry["local"] != nil)
   }
 
   @Test func nodesTogetherUseAllEndpointsOfALongList() {

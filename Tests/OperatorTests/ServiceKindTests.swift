@@ -1,8 +1,9 @@
 import Base
 import Kubernetes
-import Operator
 import Slices
 import Testing
+
+@testable import Operator
 
 /// Services as people have them: each works, or its ServiceExport says why not.
 @Suite("Kinds of Services") struct ServiceKindTests {

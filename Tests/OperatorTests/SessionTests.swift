@@ -45,7 +45,7 @@ import Testing
 
   @Test mutating func onlyConnectionsThatWouldWorkWaitForKubeProxyInAnotherCluster() {
     func standbys(_ world: MCSWorld) -> [TransportProtocol] {
-      (world.planners["a"]?.routes[Self.web]?.remoteOnlyDiversions ?? []).map(\.transport)
+      (world.planners["a"]?.routes[Self.web]?.remoteOnlyDiversions ?? []).map(\.rule.transport)
     }
     export(ports: Self.both)
     #expect(standbys(world) == [.tcp])
@@ -70,7 +70,7 @@ import Testing
     #expect(listed("web", port: "quic").isEmpty)
     weigh(a: 90, b: 10)
     scale("b", to: 4)
-    #expect(diversions.map(\.targets.count) == [1, 1])
+    #expect(diversions.map(\.rule.targets.count) == [1, 1])
     let held = listed("web", port: "quic")
     #expect(held.count == 4 && listed("web", port: "http").isEmpty)
     #expect(held.allSatisfy { $0.isServing == true && !$0.isReady && !$0.isTerminating })
@@ -97,7 +97,9 @@ import Testing
     #expect(first.count == 1)
     for count in 2...8 {
       scale("b", to: count)
-      #expect(selected() == first && diversions.map(\.holders.count) == [count])
+      #expect(
+        selected() == first
+          && diversions.map { $0.rule.targets.count + $0.rule.sessions.spares.count } == [count])
     }
   }
 
@@ -106,10 +108,12 @@ import Testing
       "sessionAffinity": "ClientIP", "sessionAffinityConfig": ["clientIP": ["timeoutSeconds": 60]],
     ]
     export(in: ["a"], affinity)
-    #expect(diversions.map(\.permille) == [0] && diversions.map(\.affinitySeconds) == [60])
+    #expect(
+      diversions.map(\.rule.permille) == [0]
+        && diversions.map(\.rule.sessions.affinitySeconds) == [60])
     export(in: ["b"], affinity)
     weigh(a: 50, b: 50)
-    #expect(diversions.map(\.permille) == [500])
+    #expect(diversions.map(\.rule.permille) == [500])
     var nodes = NodeDiversions()
     _ = nodes.update(
       .all, [Self.web: ServiceRoutes(slice: "blue", diversions: diversions)], now: .zero)

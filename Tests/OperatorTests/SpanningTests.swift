@@ -1,5 +1,6 @@
 import Base
 import Kubernetes
+import NodeObjects
 import Slices
 import Testing
 
@@ -23,7 +24,9 @@ import Testing
       .traffic, to: ["policies": [["services": ["shop/web"], "weights": ["a": 50, "b": 50]]]])
   }
 
-  private var diversions: [Diversion] { world.planners["a"]?.routes.values.first?.diversions ?? [] }
+  private var diversions: [NodeDiversion] {
+    world.planners["a"]?.routes.values.first?.diversions.map(\.rule) ?? []
+  }
   private var proxied: [K8s.EndpointSlice] {
     world.borrowedSlices("web").filter { !$0.isHiddenFromProxy }
   }

@@ -22,7 +22,7 @@ public struct Operator: Sendable {
   public private(set) var objects: ClusterObjects?
   public private(set) var gatewayHealth = GatewayHealth()
 
-  /// With `Configuration.checksPlans`, the services that the last pass should have planned again.
+  /// The services that the last pass should have planned again. See `Configuration.checksPlans`.
   public private(set) var outdatedPlans: [ServiceName] = []
 
   /// The objects that changed since the last plan.

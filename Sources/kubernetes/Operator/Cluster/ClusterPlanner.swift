@@ -1,6 +1,6 @@
-public import Base
+internal import Base
 public import Kubernetes
-public import Slices
+internal import Slices
 
 /// Plans the objects that belong to no single service: the policies, labels and quotas of namespaces, DNS forwarding
 /// and the cluster's properties. It plans again only if an input has changed.
@@ -51,7 +51,7 @@ public struct ClusterPlanner: Sendable {
   /// - Parameters:
   ///   - changed: the objects that changed since the last call.
   ///   - isViewChanged: true if more than the view's services changed.
-  public mutating func plan(
+  mutating func plan(
     _ view: ClustersetView, _ objects: ClusterObjects, changed: Changes<ObjectID>,
     isViewChanged: Bool, services: ServicePlanner
   ) -> [ObjectDiffer.Action] {

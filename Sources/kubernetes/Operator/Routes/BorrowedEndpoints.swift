@@ -179,11 +179,8 @@ struct BorrowedEndpoints {
       let listed = backends.filter { $0.listing != .withheld && !borrower.awaitsPods }
       return reader.divide(listed, prefix: prefix, address: \.address).map { key, part in
         DesiredObject(
-          .endpointSlices, key, labels: labels,
-          [
-            "addressType": ImportPlanner.name(backends[0].address.family),
-            "ports": .array(entries), "endpoints": .array(part.map { Self.json($0) }),
-          ], owner: owner)
+          endpointSlice: key, labels: labels, backends[0].address.family, ports: entries,
+          endpoints: part.map(Self.json), owner: owner)
       }
     }
   }

@@ -1,38 +1,23 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
-/// A share of the new connections to one port of a user's Service, which nodes send to other clusters before kube-proxy
-/// sees them.
+/// A `NodeDiversion` of a user's Service, with what decides how long nodes keep it.
 ///
 /// Kubernetes keeps every ready Pod in its Service, so borrowed endpoints alone cannot drain this cluster or give it a
 /// small weight.
 struct Diversion: Hashable, Sendable {
   var slice: String
-  /// A ClusterIP of the Service.
-  var address: IPAddress
-  var transport: TransportProtocol
-  /// The Service's port.
-  var port: UInt16
-  /// The diverted share, from 0 to 1000.
-  var permille: Int
-  /// The timeout of the Service's affinity `ClientIP`.
-  var affinitySeconds: Int?
-  /// The selected endpoints of other clusters in the family of `address`, ascending.
-  var targets: [IPEndpoint]
-  /// With an affinity: the endpoints of other clusters that keep their clients, ascending. They include `targets`.
-  var holders: [IPEndpoint] = []
-  /// The Service's own serving endpoints, ascending, for clients outside of the slice. Empty if kube-proxy sends no
-  /// connection to `targets`.
-  var local: [IPEndpoint] = []
-  /// True if no own Pod serves, so that kube-proxy gets `targets`. Nodes then only go on with an earlier diversion, until
+  var rule: NodeDiversion
+  /// True if no own Pod serves, so that kube-proxy gets the targets. Nodes then only go on with an earlier diversion, until
   /// kube-proxy has caught up.
   var isHandover = false
   /// True if kube-proxy alone would give the right shares. It outlasts a handover on nodes that keep sessions.
   var isOnlyForSessions = false
 
   func hasPort(of other: Diversion) -> Bool {
-    (address, transport, port) == (other.address, other.transport, other.port)
+    (rule.clusterIP, rule.transport) == (other.rule.clusterIP, other.rule.transport)
   }
 
   /// Returns the share to divert, so that this cluster's share is the policy's after kube-proxy has split the rest
@@ -51,40 +36,30 @@ struct Diversion: Hashable, Sendable {
   }
 }
 
-/// Derives the diversions of a Service from the routes of its ordinary name.
-struct Diversions {
-  private(set) var current: [Diversion] = []
-  /// For each port with a ready Pod, the diversion of all connections to other clusters, if those serve as well. Nodes use
-  /// it after the Service's first Pod is ready, until kube-proxy lists that Pod.
-  private(set) var remoteOnly: [Diversion] = []
-  private let borrower: Borrower
-
-  init(_ borrower: Borrower, _ ordinary: OrdinaryRoutes) {
-    self.borrower = borrower
-    guard borrower.platform.path == .nodes, ordinary.delivery.rules.chooser == .proxy else {
-      return
+extension Borrower {
+  /// Returns the diversions that carry out the routes of the ordinary name. See `ServiceRoutes`.
+  func diversions(for routes: [Route]) -> (current: [Diversion], remoteOnly: [Diversion]) {
+    guard platform.path == .nodes, delivery.rules.chooser == .proxy else { return ([], []) }
+    let current = zip(routes, pods).flatMap { route, pods in
+      let share = route.selection.shares.first { $0.cluster == reader.cluster }?.count ?? 0
+      return divert(route, from: pods.targets, keeping: share, to: .selected)
     }
-    for (route, pods) in zip(ordinary.routes, borrower.pods) {
-      let share = route.selection.shares.first { $0.cluster == borrower.reader.cluster }?.count
-      current += divert(route, from: pods.targets, keeping: share ?? 0, to: .selected)
-      guard pods.state == .ready, mayBypassOwnPods(route) else { continue }
-      remoteOnly += divert(route, from: pods.targets, keeping: 0, to: .successors).filter {
-        !$0.isHandover && !$0.targets.isEmpty
-      }
-    }
+    let remoteOnly = zip(routes, pods).filter { $1.state == .ready && mayBypassOwnPods($0) }
+      .flatMap { divert($0, from: $1.targets, keeping: 0, to: .successors) }
+    return (current, remoteOnly.filter { !$0.isHandover && !$0.rule.targets.isEmpty })
   }
 
   /// A last resort must not get connections that a ready Pod may serve. Neither may a flow of datagrams be diverted, because
   /// kube-proxy brings it back only when the Service's endpoints change.
   private func mayBypassOwnPods(_ route: Route) -> Bool {
     guard let next = route.selectionWithoutOwnPods else { return false }
-    let (access, service, reader) = (borrower.slice.access, borrower.imported, borrower.reader)
     let isForbidden =
-      access.mode == .enforce
-      && access.rules(from: reader.cluster, to: service.service, ports: service.ports).isEmpty
+      slice.access.mode == .enforce
+      && slice.access.rules(from: reader.cluster, to: imported.service, ports: imported.ports)
+        .isEmpty
     return route.port.transport != .udp && !isForbidden && next.tolerated == .answering
       && !next.keptLast
-      && reader.reachability(in: borrower.slice).demoted.isDisjoint(with: next.clusters)
+      && reader.reachability(in: slice).demoted.isDisjoint(with: next.clusters)
   }
 
   /// A Service with an affinity always has a diversion, so that nodes know its clients when the shares change. A stand-in
@@ -94,22 +69,25 @@ struct Diversions {
   private func divert(
     _ route: Route, from own: [IPEndpoint], keeping share: Int, to role: Route.Role
   ) -> [Diversion] {
-    let (targets, readers) = (route.targets(role), borrower.delivery.rules.readers)
-    let isLasting = borrower.affinitySeconds != nil && !borrower.service.isStandIn
+    let (targets, readers) = (route.targets(role), delivery.rules.readers)
+    let isLasting = affinitySeconds != nil && !service.isStandIn
     let holders = isLasting ? route.targets(.sessionHolders) : []
-    return borrower.service.clusterIPs.compactMap { address in
+    return service.clusterIPs.compactMap { address in
       let far = targets.filter { $0.address.family == address.family }.sorted()
       let near = own.filter { $0.address.family == address.family }
       guard !far.isEmpty || (isLasting && !near.isEmpty) else { return nil }
       let isProxied = readers == .proxy || readers == .allClients
       let permille = Diversion.permille(
         selected: (share, far.count), listed: (near.count, isProxied ? far.count : 0))
+      let used = near.isEmpty || permille > 0 ? far : []
+      let spares = Set(holders.filter { $0.address.family == address.family }).subtracting(used)
+      let rule = NodeDiversion(
+        service: imported.service, clusterIP: IPEndpoint(address, port: route.port.port),
+        transport: route.port.transport, permille: near.isEmpty ? 1000 : permille,
+        sessions: Sessions(affinitySeconds: affinitySeconds, spares: spares.sorted()),
+        targets: used, local: readers == .proxy && !far.isEmpty ? near : [])
       return Diversion(
-        slice: borrower.slice.name, address: address, transport: route.port.transport,
-        port: route.port.port, permille: near.isEmpty ? 1000 : permille,
-        affinitySeconds: borrower.affinitySeconds, targets: far,
-        holders: holders.filter { $0.address.family == address.family }.sorted(),
-        local: readers == .proxy && !far.isEmpty ? near : [], isHandover: near.isEmpty,
+        slice: slice.name, rule: rule, isHandover: near.isEmpty,
         isOnlyForSessions: isLasting && (near.isEmpty || far.isEmpty))
     }
   }

@@ -9,33 +9,27 @@ internal import Slices
 /// goes into an EndpointSlice that kube-proxy ignores and other readers of the API can see. Each EndpointSlice that
 /// kube-proxy uses has a copy among the `DerivedEndpoints`.
 struct ImportedEndpoints {
-  private let planner: RoutePlanner
-  private let routes: ServiceRoutes
-  /// The beginning of the objects' names, if it is not the service's name.
-  var baseName: String?
+  let planner: RoutePlanner
+  let routes: ServiceRoutes
+  /// The name of the `NameCopy` that gets the objects, with a suffix; `nil` for an import.
+  var copyName: String?
+  /// The ServiceImport.
+  var owner: ObjectID?
 
   private var service: ServiceImport { planner.service }
   private var slice: SliceView { planner.slice }
   private var cluster: String { planner.reader.cluster }
+  private var hasDerivedService: Bool { copyName == nil && service.type == .clusterSetIP }
 
-  init(_ planner: RoutePlanner, _ routes: ServiceRoutes) {
-    (self.planner, self.routes) = (planner, routes)
-  }
-
-  /// Returns the desired EndpointSlices.
-  ///
-  /// - Parameters:
-  ///   - derived: the name of their Service; `nil` for a headless service.
-  ///   - isLocalOnly: true if Pods have no route to the endpoints of other clusters.
-  func desired(derived: String?, owner: ObjectID, isLocalOnly: Bool = false) -> [DesiredObject] {
+  /// The desired EndpointSlices. On the gateway path, Pods have no route to the endpoints of other clusters.
+  var desired: [DesiredObject] {
     var out: [DesiredObject] = []
-    for export in service.exports where !isLocalOnly || export.cluster == cluster {
+    for export in service.exports where planner.path != .gateways || export.cluster == cluster {
       let offer = offer(of: export.cluster, in: routes.imported.prefix(service.ports.count))
       guard offer.isKept || planner.reachability.canReach(export.cluster) else { continue }
-      let source = Source(export: export, derived: derived, owner: owner)
       let all = export.endpoints
-      guard derived != nil else {
-        out += objects(source, all, offer.selected + offer.others)
+      guard hasDerivedService else {
+        out += objects(of: export, all, offer.selected + offer.others)
         continue
       }
       func isSpare(_ endpoint: ServiceEndpoint) -> Bool {
@@ -45,12 +39,12 @@ struct ImportedEndpoints {
         let hasFlows = offer.selected.contains { $0.transport == .udp }
         let spares = hasFlows ? offer.holders.subtracting(offer.addresses) : []
         let listed = all.filter { !isSpare($0) || spares.contains($0.address) }
-        out += objects(source, listed, offer.selected, spares: spares)
+        out += objects(of: export, listed, offer.selected, spares: spares)
       }
       if !offer.others.isEmpty || offer.selected.isEmpty {
-        out += objects(source, all, offer.others, isHidden: true)
+        out += objects(of: export, all, offer.others, isHidden: true)
       } else if all.contains(where: isSpare) {
-        out += objects(source, all.filter(isSpare), offer.selected, isHidden: true)
+        out += objects(of: export, all.filter(isSpare), offer.selected, isHidden: true)
       }
     }
     return out
@@ -81,10 +75,9 @@ struct ImportedEndpoints {
     }.sorted { $0.key < $1.key }
   }
 
-  /// Returns the EndpointSlices that lead to the gateways: one for each family.
-  func gatewaySlices(owner: ObjectID) -> [DesiredObject] {
-    let derived = DerivedEndpoints(service: service.service, slice: slice.name, owner: owner)
-    return [IPAddress.Family.v4, .v6].compactMap { family in
+  /// The EndpointSlices that lead to the gateways: one for each family.
+  var gatewaySlices: [DesiredObject] {
+    [IPAddress.Family.v4, .v6].compactMap { family in
       let served = service.ports.map { port in
         let all = planner.reader.gateways(for: port, among: routes.gatewayImports)
         return (port: port, gateways: all.filter { $0.address.family == family })
@@ -93,12 +86,8 @@ struct ImportedEndpoints {
       let entries = served.map {
         Self.json($0.port, at: $0.gateways[0].port, isSingle: service.ports.count == 1)
       }
-      return derived.object(
-        "gateways-\(family == .v4 ? 4 : 6)",
-        [
-          "addressType": ImportPlanner.name(family), "ports": .array(entries),
-          "endpoints": .array(gateways.map { Self.endpoint(ServiceEndpoint(address: $0.address)) }),
-        ])
+      let endpoints = gateways.map { Self.endpoint(ServiceEndpoint(address: $0.address)) }
+      return derivedObject("gateways-\(family == .v4 ? 4 : 6)", family, entries, endpoints)
     }
   }
 
@@ -136,12 +125,6 @@ struct ImportedEndpoints {
 
   // MARK: Objects
 
-  private struct Source {
-    var export: ServiceExport
-    var derived: String?
-    var owner: ObjectID
-  }
-
   /// Returns the EndpointSlices of some endpoints of one exporter.
   ///
   /// - Parameters:
@@ -150,45 +133,56 @@ struct ImportedEndpoints {
   ///     visible objects are deleted.
   ///   - spares: those that keep only their UDP flows. The copies list them as terminating Pods that still serve.
   private func objects(
-    _ source: Source, _ endpoints: [ServiceEndpoint], _ offered: [ServicePort],
+    of export: ServiceExport, _ endpoints: [ServiceEndpoint], _ offered: [ServicePort],
     isHidden: Bool = false, spares: Set<IPAddress> = []
   ) -> [DesiredObject] {
+    let (name, isProxied) = (service.service.name, hasDerivedService && !isHidden)
     var labels = [
-      ObjectNames.slice: slice.name, MCS.serviceNameLabel: service.service.name,
-      MCS.sourceClusterLabel: source.export.cluster,
-      ObjectNames.endpointSliceManager: ObjectNames.endpointSliceManagerName,
+      ObjectNames.slice: slice.name, MCS.serviceNameLabel: name,
+      MCS.sourceClusterLabel: export.cluster,
     ]
-    if !isHidden, let derived = source.derived { labels[ObjectNames.serviceName] = derived }
-    if source.derived == nil, source.export.cluster == cluster {
+    if isProxied { labels[ObjectNames.serviceName] = ImportPlanner.derivedName(service.service) }
+    if service.type == .headless, copyName == nil, export.cluster == cluster {
       labels[ObjectNames.serviceName] = reverseName
     }
-    let isSingle = service.ports.count == 1
-    func ports(_ numbers: EndpointPorts) -> JSON {
-      let isTranslated = planner.path.translatesPorts && source.export.cluster != cluster
-      return .array(
-        offered.compactMap { port in
-          source.export.dialledPort(for: port, numbers, isTranslated: isTranslated).map {
-            Self.json(port, at: $0, isSingle: isSingle)
-          }
-        })
-    }
-    let copies = DerivedEndpoints(service: service.service, slice: slice.name, owner: source.owner)
-    return parts(endpoints, of: source.export, isHidden: isHidden).flatMap { part in
-      let used = part.endpoints.filter { !spares.contains($0.address) }
-      var members: [String: JSON?] = [
-        "addressType": ImportPlanner.name(part.family), "ports": ports(part.ports),
-        "endpoints": .array(used.map { Self.endpoint($0) }),
-      ]
-      let object = DesiredObject(
-        .endpointSlices, part.key, labels: labels, members, owner: source.owner)
-      guard !isHidden, source.derived != nil else { return [object] }
-      let suffix = String(part.key.name.dropFirst(service.service.name.count + 1))
-      if !spares.isEmpty {
-        members["endpoints"] = .array(
-          part.endpoints.map { Self.endpoint($0, isSpare: spares.contains($0.address)) })
+    let isTranslated = planner.path.translatesPorts && export.cluster != cluster
+    // An exporter without endpoints gets one empty object.
+    let kinds = Dictionary(grouping: endpoints) { Kind(family: $0.address.family, ports: $0.ports) }
+    let all = kinds.isEmpty ? [Kind(family: .v4, ports: EndpointPorts()): []] : kinds
+    return all.sorted { $0.key.name < $1.key.name }.flatMap { kind, endpoints in
+      let ports = offered.compactMap { port in
+        export.dialledPort(for: port, kind.ports, isTranslated: isTranslated).map {
+          Self.json(port, at: $0, isSingle: service.ports.count == 1)
+        }
       }
-      return [object, copies.object(suffix, members)]
+      let prefix =
+        Self.name(copyName ?? name, from: export.cluster) + "-\(kind.name)-\(isHidden ? "x" : "")"
+      return planner.reader.divide(endpoints, prefix: prefix, address: \.address).flatMap {
+        key, part in
+        let used = part.filter { !spares.contains($0.address) }.map { Self.endpoint($0) }
+        let object = DesiredObject(
+          endpointSlice: key, labels: labels, kind.family, ports: ports, endpoints: used,
+          owner: owner)
+        guard isProxied else { return [object] }
+        let listed =
+          spares.isEmpty
+          ? used : part.map { Self.endpoint($0, isSpare: spares.contains($0.address)) }
+        return [
+          object, derivedObject(key.name.dropFirst(name.count + 1), kind.family, ports, listed),
+        ]
+      }
     }
+  }
+
+  /// Returns one of the `DerivedEndpoints`. Its name is that of the derived Service, a hyphen and the suffix.
+  private func derivedObject(
+    _ suffix: some StringProtocol, _ family: IPAddress.Family, _ ports: [JSON], _ endpoints: [JSON]
+  ) -> DesiredObject {
+    let name = "\(ImportPlanner.derivedName(service.service))-\(suffix)"
+    return DesiredObject(
+      endpointSlice: ObjectKey(namespace: service.service.namespace, name: name),
+      labels: DerivedEndpoints.labels(of: service.service, in: slice.name), family, ports: ports,
+      endpoints: endpoints, owner: owner)
   }
 
   /// The service's name in capitals, for the label `kubernetes.io/service-name` of a headless import's own Pods.
@@ -223,15 +217,6 @@ struct ImportedEndpoints {
     ])
   }
 
-  // MARK: Parts
-
-  private struct Part {
-    var key: ObjectKey
-    var family: IPAddress.Family
-    var ports: EndpointPorts
-    var endpoints: [ServiceEndpoint]
-  }
-
   /// The properties that all endpoints of one EndpointSlice share.
   private struct Kind: Hashable {
     var family: IPAddress.Family
@@ -244,22 +229,6 @@ struct ImportedEndpoints {
       let text = ports.numbers.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
       return "\(family)-" + String(StableHash.of(text.joined(separator: ",")), radix: 36)
     }
-  }
-
-  /// Divides endpoints among EndpointSlices. An exporter without endpoints gets one empty object.
-  private func parts(_ all: [ServiceEndpoint], of export: ServiceExport, isHidden: Bool) -> [Part] {
-    var out: [Part] = []
-    let kinds = Set(all.map { Kind(family: $0.address.family, ports: $0.ports) })
-      .union(all.isEmpty ? [Kind(family: .v4, ports: EndpointPorts())] : [])
-    for kind in kinds.sorted(by: { $0.name < $1.name }) {
-      let prefix =
-        Self.name(baseName ?? service.service.name, from: export.cluster)
-        + "-\(kind.name)-\(isHidden ? "x" : "")"
-      let endpoints = all.filter { kind == Kind(family: $0.address.family, ports: $0.ports) }
-      out += planner.reader.divide(endpoints, prefix: prefix, address: \.address)
-        .map { Part(key: $0, family: kind.family, ports: kind.ports, endpoints: $1) }
-    }
-    return out
   }
 
   /// Returns the prefix of the objects' names. The hash distinguishes `api-us` of `east` from `api` of `us-east`.

@@ -39,7 +39,7 @@ struct NodeDiversions: Sendable {
       let remoteOnly = routes[service]?.remoteOnlyDiversions ?? []
       let returns = remoteOnly.compactMap { diversion -> Entry? in
         guard let last = old.first(where: { $0.diversion.hasPort(of: diversion) }),
-          last.diversion.permille == 1000,
+          last.diversion.rule.permille == 1000,
           let end = last.hasPod ? last.end : now + Self.returnTime, now < end
         else { return nil }
         return Entry(diversion: diversion, end: end, hasPod: true)
@@ -63,32 +63,18 @@ struct NodeDiversions: Sendable {
 
   /// Returns the diversions of a service, with all their endpoints.
   func all(of service: ServiceName, in slice: String) -> [NodeDiversion] {
-    all(of: service) { $0.diversion.slice == slice }
-  }
-
-  private func all(of service: ServiceName, where isWanted: (Entry) -> Bool) -> [NodeDiversion] {
-    (entries[service] ?? []).filter(isWanted).map(\.diversion).map {
-      let targets = $0.permille > 0 ? $0.targets : []
-      let spares = Set($0.holders).subtracting(targets).sorted()
-      return NodeDiversion(
-        service: service, clusterIP: IPEndpoint($0.address, port: $0.port), transport: $0.transport,
-        permille: $0.permille,
-        sessions: Sessions(affinitySeconds: $0.affinitySeconds, spares: spares),
-        targets: targets, local: $0.local)
-    }
+    (entries[service] ?? []).filter { $0.diversion.slice == slice }.map(\.diversion.rule)
   }
 
   /// Returns the diversions of a slice for the NodeNetwork of a node that needs copies. An older agent keeps no
   /// sessions, so it leaves them to kube-proxy where it can.
   func copies(of slice: String, for node: String) -> [NodeDiversion] {
-    let listed = entries.keys.sorted().flatMap { service in
-      all(of: service) {
-        $0.diversion.slice == slice && (!$0.diversion.isOnlyForSessions || $0.end != nil)
-      }
+    let listed = entries.sorted { $0.key < $1.key }.flatMap(\.value).filter {
+      $0.diversion.slice == slice && (!$0.diversion.isOnlyForSessions || $0.end != nil)
     }
     let most = NodeDiversion.listLength(count: listed.count, room: Self.endpointLimit)
     return listed.prefix(NodeDiversion.limit).map {
-      var copy = $0.sample(most, for: node)
+      var copy = $0.diversion.rule.sample(most, for: node)
       copy.sessions = copy.sessions.withoutNewFields
       return copy
     }

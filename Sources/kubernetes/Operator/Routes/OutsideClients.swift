@@ -28,9 +28,16 @@ enum OutsideClients {
     }
     guard !borrowed.addresses.isEmpty else { return out }
     if rules.readers == .meshes || rules.readers == .proxy {
-      out.append(sharedLoad(of: service, isHidden: rules.readers == .meshes))
+      let client = rules.readers == .meshes ? "a mesh or an ingress controller" : "any client"
+      let note =
+        "with \(ObjectNames.span)=true, \(client) can get an endpoint in another cluster, which only Pods of the "
+        + "slice reach. If the Service has other clients, export it without the annotation, or give it a front door"
+      out.append(.init(service.object, .services, reason: "RemoteEndpoints", note: note))
     } else if rules.chooser == .dns, rules.readers == .nobody, !service.isPlaceholder {
-      out.append(remoteMembers(of: service))
+      let note =
+        "the name also lists members in other clusters, which only Pods of the slice reach. "
+        + "Give other clients a Service that is not exported"
+      out.append(.init(service.object, .services, reason: "RemoteMembers", note: note))
     }
     return out
   }
@@ -41,10 +48,11 @@ enum OutsideClients {
     let advice =
       cure.map { "\($0). Run a Pod of it here, or send those clients to another cluster" }
       ?? "Run a Pod of it here, or open its front door in this cluster: kubectl -n \(service.namespace) annotate service \(service.name) \(ObjectNames.frontDoor)=true"
-    return EventRecorder.Statement(
-      service.object, .services, isWarning: true, reason: "OutsideClientsUnserved",
-      note: "only other clusters serve this Service, and the clients of its load balancer, node "
-        + "ports and external IPs cannot reach them. \(advice)")
+    let note =
+      "only other clusters serve this Service, and the clients of its load balancer, node "
+      + "ports and external IPs cannot reach them. \(advice)"
+    return .init(
+      service.object, .services, isWarning: true, reason: "OutsideClientsUnserved", note: note)
   }
 
   static func closedDoor(of service: K8s.Service, because reason: String) -> EventRecorder.Statement
@@ -55,26 +63,7 @@ enum OutsideClients {
   private static func limitedDoor(of service: K8s.Service, _ note: String)
     -> EventRecorder.Statement
   {
-    EventRecorder.Statement(
-      service.object, .services, isWarning: true, reason: "FrontDoorLimited", note: note)
-  }
-
-  private static func sharedLoad(of service: K8s.Service, isHidden: Bool) -> EventRecorder.Statement
-  {
-    let client = isHidden ? "a mesh or an ingress controller" : "any client"
-    return EventRecorder.Statement(
-      service.object, .services, reason: "RemoteEndpoints",
-      note:
-        "with \(ObjectNames.span)=true, \(client) can get an endpoint in another cluster, which only Pods of the "
-        + "slice reach. If the Service has other clients, export it without the annotation, or give it a front door"
-    )
-  }
-
-  private static func remoteMembers(of service: K8s.Service) -> EventRecorder.Statement {
-    EventRecorder.Statement(
-      service.object, .services, reason: "RemoteMembers",
-      note: "the name also lists members in other clusters, which only Pods of the slice reach. "
-        + "Give other clients a Service that is not exported")
+    .init(service.object, .services, isWarning: true, reason: "FrontDoorLimited", note: note)
   }
 }
 

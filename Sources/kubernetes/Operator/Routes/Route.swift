@@ -73,13 +73,14 @@ public struct ServiceRoutes: Equatable, Sendable {
   public internal(set) var overall: EndpointSelection?
   /// The routes of the import's ports, and then of the exports' ports that the import has under another number.
   var imported: [Route] = []
-  /// `nil` if no Service of the import's name gets endpoints of other clusters.
+  /// The routes of the ordinary name; `nil` if no Service of that name gets endpoints of other clusters.
   public internal(set) var ordinary: OrdinaryRoutes?
   var failovers: [Failover] = []
 
   /// The connections to the ordinary name that nodes divert to other clusters.
   var diversions: [Diversion] = []
-  /// See `Diversions.remoteOnly`.
+  /// For each port with a ready Pod, the diversion of all connections to other clusters, if those serve as well. Nodes use
+  /// it after the Service's first Pod is ready, until kube-proxy lists that Pod.
   var remoteOnlyDiversions: [Diversion] = []
   /// What nodes do with the outside clients of the ordinary name.
   var door: NodeDoor?

@@ -49,10 +49,8 @@ struct RoutePlanner {
     }
     guard let borrower else { return out }
     let ordinary = ordinaryRoutes(borrower)
-    let diversions = Diversions(borrower, ordinary)
-    (out.ordinary, out.diversions, out.remoteOnlyDiversions) = (
-      ordinary, diversions.current, diversions.remoteOnly
-    )
+    (out.diversions, out.remoteOnlyDiversions) = borrower.diversions(for: ordinary.routes)
+    out.ordinary = ordinary
     return out
   }
 

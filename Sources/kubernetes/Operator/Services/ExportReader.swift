@@ -76,16 +76,6 @@ public struct ExportReader {
     return out
   }
 
-  /// Returns the slices that have a single family. In the others a service keeps its own families.
-  static func families(
-    _ view: ClustersetView, _ cluster: String
-  ) -> [String: IPAddress.Family] {
-    view.slices(of: cluster).reduce(into: [:]) { out, slice in
-      guard let network = slice.network, network.overlay != SliceOverlay.none else { return }
-      if network.ipv6Cidr == nil { out[slice.name] = network.cidr?.network.family }
-    }
-  }
-
   // MARK: One export
 
   private mutating func read(_ export: K8s.ServiceExport) {
@@ -136,7 +126,10 @@ public struct ExportReader {
       ?? SessionAffinity.none
     traits.internalTrafficPolicy = service.internalTrafficPolicy ?? ""
     traits.trafficDistribution = service.trafficDistribution ?? ""
-    let family = reader[\.sliceFamilies, slice]
+    // In a slice with both families, or without an overlay, a service keeps its own.
+    let network = reader.slice(named: slice)?.network
+    let isSingle = network?.overlay != SliceOverlay.none && network?.ipv6Cidr == nil
+    let family = isSingle ? network?.cidr?.network.family : nil
     traits.ipFamilies = family.map { [$0] } ?? Self.families(service, parts)
     traits.outside = service.outsideReach
     traits.labels = export.exportedLabels

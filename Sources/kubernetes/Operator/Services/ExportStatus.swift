@@ -5,12 +5,12 @@ internal import Slices
 /// The conditions of one of this cluster's ServiceExports, with the reasons that the API names.
 struct ExportStatus {
   let desired: DesiredObject
-  let statements: Set<EventRecorder.Statement>
+  private(set) var statements: Set<EventRecorder.Statement> = []
 
   init?(_ finding: ExportReader.Finding, _ reader: ServiceReader) {
     let (type, cluster) = (reader.configuration.exports, reader.cluster)
     guard let object = reader[ObjectID(type, finding.export)] else { return nil }
-    let found = reader.slicesWithService.first { $0.name == finding.slice }?.service(reader.service)
+    let found = finding.slice.flatMap(reader.slice(named:))?.service(reader.service)
     let refusal = finding.problem ?? reader[\.refusals, reader.service]
     var conditions = [
       finding.valid, Self.ready(finding, found, cluster: cluster, refusal: refusal),
@@ -23,20 +23,11 @@ struct ExportStatus {
         now: reader.now.milliseconds)
     ]
     desired = DesiredObject(type, finding.export, status: status, extent: .status)
-    statements = Self.statements(status, K8s.ServiceExport(object), type, refusal: refusal)
-  }
-
-  /// Returns a statement for each condition that a new status changes, with the condition's reason.
-  ///
-  /// - Parameter refusal: the reason why the service is not exported. Without a reason, the export may be ready soon.
-  private static func statements(
-    _ status: JSON, _ export: K8s.ServiceExport, _ type: ResourceType, refusal: String?
-  ) -> Set<EventRecorder.Statement> {
-    let old = Set(export.conditions)
-    var out: Set<EventRecorder.Statement> = []
+    // Each condition that the new status changes is a statement, with the condition's reason.
+    let old = Set(K8s.ServiceExport(object).conditions)
     for condition in K8s.StatusCondition.all(in: status) where !old.contains(condition) {
       let (name, isTrue) = (condition.type, condition.isTrue)
-      // Only `Ready` reports success, so that a working export causes one Event.
+      // Only `Ready` reports success, so that a working export causes one Event. Without a refusal it may be ready soon.
       let isNews =
         switch name {
         case "Ready": isTrue || refusal != nil
@@ -44,12 +35,11 @@ struct ExportStatus {
         default: !isTrue
         }
       guard isNews else { continue }
-      out.insert(
+      statements.insert(
         EventRecorder.Statement(
-          export.object, type, isWarning: name != "Ready" || !isTrue,
-          reason: condition.reason, note: condition.message))
+          object, type, isWarning: name != "Ready" || !isTrue, reason: condition.reason,
+          note: condition.message))
     }
-    return out
   }
 
   /// Returns the condition `Ready`, which says that the service is exported, with or without endpoints

@@ -13,7 +13,6 @@ struct HomeImport {
   private static let endpointLimit = 1_000
 
   let service: ServiceImport
-  let slice: SliceView
   private let key: ObjectKey
   private let reader: ServiceReader
 
@@ -26,7 +25,7 @@ struct HomeImport {
     guard isNeeded, copy.slice.dns.ordinaryNames, copy.service.type == .clusterSetIP else {
       return nil
     }
-    (service, slice, key, reader) = (copy.service, copy.slice, copy.key, copy.reader)
+    (service, key, reader) = (copy.service, copy.key, copy.reader)
   }
 
   /// The addresses to which the service's names resolve.
@@ -38,52 +37,63 @@ struct HomeImport {
   func plan(_ planner: RoutePlanner, _ routes: inout ServiceRoutes, mayCreate: Bool)
     -> [DesiredObject]
   {
-    var families = ImportPlanner.families(of: service, among: reader.families)
-    // The server refuses a change of a Service's first family.
-    if families.count == 2, addresses.first?.family == families[1] { families.reverse() }
+    let families = ImportPlanner.families(
+      of: service, among: reader.families, first: addresses.first)
     guard !families.isEmpty, !addresses.isEmpty || (service.hasReadyEndpoint && mayCreate) else {
       return []
     }
-    let ports = ImportedEndpoints(planner, routes).remotePorts
+    let ports = ImportedEndpoints(planner: planner, routes: routes).remotePorts
     if planner.path == .gateways { routes.gatewayImports = ports }
-    let spec = ImportPlanner.derivedSpec(service, families)
+    let (spec, labels) = (ImportPlanner.derivedSpec(service, families), Self.labels(planner))
     return [DesiredObject(.services, key, labels: labels, ["spec": spec])]
       + service.ports.flatMap { port in
         let targets =
           planner.path == .gateways
           ? reader.gateways(for: port, among: ports) : ports.first { $0.key.isFor(port) }?.targets
-        return endpointSlices(of: port, targets ?? [])
+        return endpointSlices(of: port, targets ?? [], labels: labels)
       }
   }
 
-  private var labels: [String: String] {
+  /// Returns the labels of a service's objects in the peers' namespace.
+  static func labels(_ planner: RoutePlanner) -> [String: String] {
     [
-      ObjectNames.slice: slice.name, DerivedEndpoints.importLabel: service.service.name,
-      Self.namespaceLabel: service.service.namespace,
+      ObjectNames.slice: planner.slice.name,
+      DerivedEndpoints.importLabel: planner.reader.service.name,
+      namespaceLabel: planner.reader.service.namespace,
     ]
   }
 
+  /// Returns an object of a service's namespace for the peers' namespace.
+  static func move(_ wanted: DesiredObject, _ planner: RoutePlanner) -> DesiredObject {
+    var (out, labels) = (wanted, wanted.object.labels.merging(labels(planner)) { $1 })
+    labels[MCS.serviceNameLabel] = nil
+    out.id.key.namespace = planner.reader.configuration.home
+    out.object.json["metadata"]?["namespace"] = .string(out.id.key.namespace)
+    out.object.json["metadata"]?["labels"] = .texts(labels)
+    return out
+  }
+
   /// Returns one EndpointSlice for each family and target port.
-  private func endpointSlices(of port: ServicePort, _ targets: [IPEndpoint]) -> [DesiredObject] {
-    var labels = labels
-    labels[ObjectNames.serviceName] = key.name
-    labels[ObjectNames.endpointSliceManager] = ObjectNames.endpointSliceManagerName
+  private func endpointSlices(
+    of port: ServicePort, _ targets: [IPEndpoint], labels: [String: String]
+  )
+    -> [DesiredObject]
+  {
     let groups = Dictionary(grouping: targets) { target in
       "\(key.name)-\(port.port)-\(port.transport.rawValue.lowercased())"
         + "-\(target.address.family == .v4 ? 4 : 6)-\(target.port)"
     }
     return groups.sorted { $0.key < $1.key }.map { name, targets in
-      let endpoints = targets.prefix(Self.endpointLimit).map { target -> JSON in
-        ["addresses": [.string("\(target.address)")], "conditions": ["ready": true]]
+      let endpoints = targets.prefix(Self.endpointLimit).map {
+        ServiceEndpoint(address: $0.address)
       }
       let entry = ImportedEndpoints.json(
         port, at: targets[0].port, isSingle: service.ports.count == 1)
       return DesiredObject(
-        .endpointSlices, ObjectKey(namespace: key.namespace, name: name), labels: labels,
-        [
-          "addressType": ImportPlanner.name(targets[0].address.family), "ports": [entry],
-          "endpoints": .array(endpoints),
-        ])
+        endpointSlice: ObjectKey(namespace: key.namespace, name: name),
+        labels: labels.merging([ObjectNames.serviceName: key.name]) { $1 },
+        targets[0].address.family,
+        ports: [entry], endpoints: endpoints.map { ImportedEndpoints.endpoint($0) }, owner: nil)
     }
   }
 }

@@ -17,7 +17,6 @@ public struct ImportPlanner {
   private var reader: ServiceReader { planner.reader }
   private var service: ServiceImport { planner.service }
   private var slice: SliceView { planner.slice }
-  private var home: String { reader.configuration.home }
 
   /// - Parameter isDisplaced: true if the derived Service has to be in the peers' namespace.
   init(_ planner: RoutePlanner, _ routes: ServiceRoutes, addressRefusal: String?, isDisplaced: Bool)
@@ -67,24 +66,16 @@ public struct ImportPlanner {
     let (key, id) = (reader.key, ObjectID(reader.configuration.imports, reader.key))
     let labels = [ObjectNames.slice: slice.name]
     let derived = ObjectKey(namespace: key.namespace, name: Self.derivedName(service.service))
-    var families = Self.families(of: service, among: reader.families)
     let addresses = Self.addresses(of: service, reader)
+    let families = Self.families(of: service, among: reader.families, first: addresses.first)
     // The Service in the peers' namespace stays until its replacement exists, because a quota may refuse that.
     let isAway = isDisplaced || (!addresses.isEmpty && reader[ObjectID(.services, derived)] == nil)
-    // The server refuses a change of a Service's first family.
-    if families.count == 2, addresses.first?.family == families[1] {
-      families.reverse()
-    }
     let ips = addresses.map(\.description)
     var annotations = service.annotations.filter { LabelRules.isKey($0.key) }
     // The exporter's value is replaced, because it could send a route to any Service of the namespace.
     annotations[MCS.derivedServiceAnnotation] = ips.isEmpty || isAway ? nil : derived.name
     annotations[Self.movedKey] = isDisplaced && Self.wasInNamespace(reader[id]) ? "true" : nil
-    ImportAnnotations(service, in: slice, planner.reachability).write(to: &annotations)
-    NameHints(
-      planner.signed, in: slice, cluster: reader.cluster, usesGatewayPath: planner.path == .gateways
-    )
-    .write(to: &annotations)
+    Self.annotate(&annotations, planner)
     desired.append(
       DesiredObject(
         id.type, key,
@@ -109,29 +100,28 @@ public struct ImportPlanner {
     planEndpoints(owner: id)
     for index in first..<desired.count
     where isAway && desired[index].id.key.name.hasPrefix(derived.name) {
-      let moved = movedHome(desired[index], of: service.service)
+      var moved = HomeImport.move(desired[index], planner)
+      // An owner would have to be in the same namespace.
+      moved.owner = nil
       if isDisplaced { desired[index] = moved } else { desired.append(moved) }
     }
     planAlias(key, labels: labels, id, isWanted: slice.dns.clusterLocal && !slice.dns.ordinaryNames)
   }
 
   private mutating func planEndpoints(owner: ObjectID) {
-    var (listed, relayed) = (ImportedEndpoints(planner, routes), [DesiredObject]())
     if planner.path == .gateways, service.type == .clusterSetIP, pendingReason == nil {
-      routes.gatewayImports = listed.remotePorts
-      relayed = ImportedEndpoints(planner, routes).gatewaySlices(owner: owner)
-      // The cluster's own Pods keep their clients until the gateways have confirmed the ports that replace them.
-      if reader.gateways(of: routes.gatewayImports).count < routes.gatewayImports.count, usesOwnPods
-      {
-        var local = planner
-        local.service.exports.removeAll { $0.cluster != planner.reader.cluster }
-        listed = ImportedEndpoints(local, local.importRoutes)
-      }
+      routes.gatewayImports = ImportedEndpoints(planner: planner, routes: routes).remotePorts
     }
-    let derived = service.type == .headless ? nil : Self.derivedName(service.service)
+    let all = ImportedEndpoints(planner: planner, routes: routes, owner: owner)
+    // The cluster's own Pods keep their clients until the gateways have confirmed the ports that replace them.
+    guard reader.gateways(of: routes.gatewayImports).count < routes.gatewayImports.count,
+      usesOwnPods
+    else { return desired += all.desired + all.gatewaySlices }
+    var local = planner
+    local.service.exports.removeAll { $0.cluster != planner.reader.cluster }
     desired +=
-      listed.desired(derived: derived, owner: owner, isLocalOnly: planner.path == .gateways)
-      + relayed
+      ImportedEndpoints(planner: local, routes: local.importRoutes, owner: owner).desired
+      + all.gatewaySlices
   }
 
   /// Whether a written EndpointSlice gives this cluster's endpoints to kube-proxy.
@@ -140,21 +130,6 @@ public struct ImportPlanner {
       $0[MCS.sourceClusterLabel] == reader.cluster
         && $0[ObjectNames.serviceName] == Self.derivedName(service.service)
     }
-  }
-
-  /// Returns the derived Service or one of its EndpointSlices in the peer's namespace, labelled as a `HomeImport` is. It has
-  /// no owner, which would have to be in the same namespace.
-  private func movedHome(_ wanted: DesiredObject, of service: ServiceName) -> DesiredObject {
-    var labels = wanted.object.labels
-    labels[MCS.serviceNameLabel] = nil
-    labels[DerivedEndpoints.importLabel] = service.name
-    labels[HomeImport.namespaceLabel] = service.namespace
-    var out = wanted
-    out.id = ObjectID(wanted.id.type, ObjectKey(namespace: home, name: wanted.id.key.name))
-    out.object.json["metadata"]?["namespace"] = .string(home)
-    out.object.json["metadata"]?["labels"] = .texts(labels)
-    out.owner = nil
-    return out
   }
 
   /// Plans an ExternalName Service that gives the service its name in the cluster's own domain. A Service of another
@@ -186,10 +161,23 @@ public struct ImportPlanner {
   }
 
   /// Returns the import's families that this cluster has, in the import's order.
-  static func families(of service: ServiceImport, among own: Set<IPAddress.Family>)
+  ///
+  /// - Parameter first: the Service's present address. The server refuses a change of the first family.
+  static func families(
+    of service: ServiceImport, among own: Set<IPAddress.Family>, first: IPAddress? = nil
+  )
     -> [IPAddress.Family]
   {
-    (service.ipFamilies.isEmpty ? own.sorted() : service.ipFamilies).filter { own.contains($0) }
+    let all = (service.ipFamilies.isEmpty ? own.sorted() : service.ipFamilies).filter(own.contains)
+    return all.count == 2 && first?.family == all[1] ? all.reversed() : all
+  }
+
+  /// Sets the annotations of a ServiceImport from which a process without the state answers names.
+  static func annotate(_ annotations: inout [String: String], _ planner: RoutePlanner) {
+    let (service, slice, isRelayed) = (planner.signed, planner.slice, planner.path == .gateways)
+    ImportAnnotations(service, in: slice, planner.reachability).write(to: &annotations)
+    NameHints(service, in: slice, cluster: planner.reader.cluster, usesGatewayPath: isRelayed)
+      .write(to: &annotations)
   }
 
   private static func ports(_ service: ServiceImport) -> JSON {
@@ -231,28 +219,24 @@ public struct ImportPlanner {
   }
 
   private func status(_ ips: [String], _ families: [IPAddress.Family], _ id: ObjectID) -> JSON {
-    let ready: Condition
-    if families.isEmpty {
-      ready = Condition(
-        "Ready", false, reason: "IPFamilyNotSupported",
-        message: "this cluster has none of the service's IP families")
-    } else if service.type == .headless, planner.path == .gateways,
-      service.clusters != [reader.cluster]
-    {
-      ready = Condition(
-        "Ready", false, reason: "HeadlessNotSupported",
-        message: "without node agents, Pods reach other clusters only at a ClusterIP")
-    } else if routes.overall?.shares.isEmpty == true {
-      ready = Condition(
-        "Ready", false, reason: "Pending",
-        message: pendingReason ?? "no ready endpoint can be reached")
-    } else if service.type == .headless || !ips.isEmpty {
-      ready = Condition("Ready", true, reason: "Ready", message: staleness)
-    } else {
-      ready = Condition(
-        "Ready", false, reason: "Pending",
-        message: pendingReason ?? "no address allocated yet")
+    func unready(_ reason: String, _ message: String) -> Condition {
+      Condition("Ready", false, reason: reason, message: message)
     }
+    let isHeadless = service.type == .headless
+    let ready =
+      if families.isEmpty {
+        unready("IPFamilyNotSupported", "this cluster has none of the service's IP families")
+      } else if isHeadless, planner.path == .gateways, service.clusters != [reader.cluster] {
+        unready(
+          "HeadlessNotSupported",
+          "without node agents, Pods reach other clusters only at a ClusterIP")
+      } else if routes.overall?.shares.isEmpty == true {
+        unready("Pending", pendingReason ?? "no ready endpoint can be reached")
+      } else if !isHeadless, ips.isEmpty {
+        unready("Pending", pendingReason ?? "no address allocated yet")
+      } else {
+        Condition("Ready", true, reason: "Ready", message: staleness)
+      }
     return [
       "clusters": .array(service.clusters.map { ["cluster": .string($0)] }),
       "conditions": [ready].json(for: reader[id], now: reader.now),

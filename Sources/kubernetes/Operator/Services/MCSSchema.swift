@@ -27,11 +27,8 @@ public struct MCSSchema: Hashable, Sendable {
   /// The OpenAPI schema of a ServiceImport; `nil` if it is not known.
   private var root: JSON?
 
-  /// Creates the schema of a cluster whose definition cannot be read. It is taken to have the fields of v0.5.0.
-  public init() {}
-
-  /// Reads the schema of the served version `imports`.
-  public init(_ objects: ClusterObjects, imports: ResourceType) {
+  /// Reads the schema of the served version `imports`. A definition that cannot be read is taken to have the fields of v0.5.0.
+  public init(_ objects: some ObjectSource, imports: ResourceType) {
     let versions = objects[Self.definition]?.spec["versions"]?.array ?? []
     root = versions.first { $0["name"]?.string == imports.version }?.at("schema", "openAPIV3Schema")
   }

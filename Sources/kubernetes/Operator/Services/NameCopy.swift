@@ -44,33 +44,18 @@ struct NameCopy {
   private func objects(_ planner: RoutePlanner, _ routes: ServiceRoutes, addresses: [IPAddress])
     -> [DesiredObject]
   {
-    let isRouted = planner.path != .gateways
-    guard isRouted || !addresses.isEmpty else { return [] }
-    let labels = [
-      ObjectNames.slice: slice.name, DerivedEndpoints.importLabel: service.service.name,
-      HomeImport.namespaceLabel: service.service.namespace,
-    ]
+    guard planner.path != .gateways || !addresses.isEmpty else { return [] }
     var annotations: [String: String] = isHidden ? [Self.hiddenKey: "true"] : [:]
-    ImportAnnotations(service, in: slice, planner.reachability).write(to: &annotations)
-    NameHints(service, in: slice, cluster: reader.cluster, usesGatewayPath: !isRouted)
-      .write(to: &annotations)
+    ImportPlanner.annotate(&annotations, planner)
     let spec = ImportPlanner.spec(service, addresses.map(\.description), service.ipFamilies)
     let status: JSON = ["clusters": .array(service.clusters.map { ["cluster": .string($0)] })]
     let owner = DesiredObject(
-      reader.configuration.imports, key, labels: labels, annotations: annotations,
+      reader.configuration.imports, key, labels: HomeImport.labels(planner),
+      annotations: annotations,
       ["spec": reader.schema.importSpec(spec)], status: reader.schema.importStatus(status))
-    guard isRouted else { return [owner] }
-    var endpoints = ImportedEndpoints(planner, routes)
-    endpoints.baseName = key.name + "-names"
-    return [owner]
-      + endpoints.desired(derived: nil, owner: owner.id).map { part in
-        var own = part.object.labels.merging(labels) { $1 }
-        (own[MCS.serviceNameLabel], own[ObjectNames.serviceName]) = (nil, nil)
-        var out = part
-        out.id = ObjectID(part.id.type, ObjectKey(namespace: key.namespace, name: part.id.key.name))
-        out.object.json["metadata"]?["namespace"] = .string(key.namespace)
-        out.object.json["metadata"]?["labels"] = .texts(own)
-        return out
-      }
+    guard planner.path != .gateways else { return [owner] }
+    let endpoints = ImportedEndpoints(
+      planner: planner, routes: routes, copyName: key.name + "-names", owner: owner.id)
+    return [owner] + endpoints.desired.map { HomeImport.move($0, planner) }
   }
 }

@@ -38,8 +38,6 @@ struct NewNamespaces: Sendable {
     return waits.count < count
   }
 
-  /// Returns the time until the next wait is over.
-  func delay(from now: WallTime) -> Duration? {
-    waits.values.map(\.upperBound).min().map { .milliseconds($0 - min($0, now.milliseconds)) }
-  }
+  /// The wall-clock milliseconds at which the next wait is over.
+  var deadline: UInt64? { waits.values.map(\.upperBound).min() }
 }

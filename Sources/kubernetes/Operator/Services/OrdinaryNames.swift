@@ -61,19 +61,11 @@ struct OrdinaryNames: Sendable {
   }
 
   /// The addresses of stand-ins. They have a budget of their own, so that they take none from imports.
-  private var shares = AddressShares()
+  var shares = AddressShares()
   private var memories: [ServiceName: Memory] = [:]
   /// The time since which each Service with a selector has had no EndpointSlice of its own.
   private var unlistedSince: [ServiceName: UInt64] = [:]
   private var claims = NameClaims()
-
-  /// Lets stand-ins use half as many addresses as imports may.
-  mutating func limitAddresses(by imports: AddressShares) { shares.limit = imports.limit / 2 }
-
-  /// See `AddressShares.retry`.
-  mutating func retry() -> [ServiceName] { shares.retry() }
-
-  // MARK: One service
 
   mutating func plan(_ input: Input, quotas: inout ServiceQuotas) -> Plan {
     let (name, have) = (input.name, input.have)

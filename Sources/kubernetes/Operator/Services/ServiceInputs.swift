@@ -13,12 +13,9 @@ struct ServiceFacts: Sendable {
   var importedSlices: Set<String> = []
   /// The address families of this cluster's Services.
   var families: Set<IPAddress.Family> = []
-  /// The address family of endpoints, keyed by slice.
-  var sliceFamilies: [String: IPAddress.Family] = [:]
   /// The names of the Pods that take part in no slice, keyed by namespace.
   var optedOut: [String: Set<String>] = [:]
   var restores: [String: Restores.Restore] = [:]
-  var schema = MCSSchema()
   var completeTypes: Set<ResourceType> = []
   var unservedTypes: Set<ResourceType> = []
   /// False while some node agent may not read NodeTables, which have the front doors.
@@ -50,13 +47,6 @@ struct ServiceInputs: Sendable {
 
   /// The inputs that are neither objects nor `ServiceFacts`.
   enum Source: Hashable { case slice, allSlices, reachability }
-  /// The controller runs between the two steps of a plan.
-  enum Step: Hashable, CaseIterable, Sendable { case export, objects }
-
-  private struct Plan: Hashable, Sendable {
-    var service: ServiceName
-    var step: Step
-  }
 
   /// The services to plan again.
   var stale: Set<ServiceName> = []
@@ -65,8 +55,8 @@ struct ServiceInputs: Sendable {
   /// The reachable clusters, keyed by slice.
   private(set) var reachability: [String: Reachability] = [:]
   private var aliases: [String: [ServiceAlias]] = [:]
-  private var reads: [Plan: Set<Read>] = [:]
-  private var readers: [Read: Set<Plan>] = [:]
+  private var reads: [ServiceName: Set<Read>] = [:]
+  private var readers: [Read: Set<ServiceName>] = [:]
   /// The wall-clock milliseconds at which plans change by themselves.
   private var deadlines: [ServiceName: UInt64] = [:]
 
@@ -96,7 +86,7 @@ struct ServiceInputs: Sendable {
     // The changes of the list that has completed a store may come only with the next pass.
     guard case .only(let ids) = changed, complete == before else {
       index = ServiceIndex(objects, exports: index.exports, imports: index.imports)
-      return stale.formUnion(index.services + reads.keys.map(\.service))
+      return stale.formUnion(index.services + reads.keys)
     }
     stale.formUnion(index.update(ids, in: objects))
     for id in ids { invalidate(Read(id)) }
@@ -135,32 +125,27 @@ struct ServiceInputs: Sendable {
     stale.formUnion(deadlines.filter { $0.value <= now.milliseconds }.keys)
   }
 
-  /// Returns the time until the next deadline.
-  func delay(from now: WallTime) -> Duration? {
-    deadlines.values.min().map { .milliseconds($0 - min($0, now.milliseconds)) }
-  }
+  var deadline: UInt64? { deadlines.values.min() }
 
-  private mutating func invalidate(_ read: Read) {
-    for plan in readers[read] ?? [] { stale.insert(plan.service) }
-  }
+  private mutating func invalidate(_ read: Read) { stale.formUnion(readers[read] ?? []) }
 
   // MARK: Reads
 
-  /// Stores what one step of a plan has read. A service that no longer exists is forgotten.
-  mutating func record(_ reader: ServiceReader, of step: Step) {
-    let (service, exists) = (reader.service, reader.exists)
-    replace(reader.reads, of: Plan(service: service, step: step))
-    guard step == .objects else { return }
+  /// Stores what `readExports` has read. That step begins a plan, so it replaces the reads of the previous plan.
+  mutating func recordExport(_ reader: ServiceReader) { replace(reader.reads, of: reader.service) }
+
+  /// Adds what the rest of a plan has read. A service that no longer exists is forgotten.
+  mutating func record(_ reader: ServiceReader) {
+    let (service, isKept) = (reader.service, reader.exists || reader.deadline != nil)
+    replace(isKept ? reader.reads.union(reads[service] ?? []) : [], of: service)
     deadlines[service] = reader.deadline
-    guard reader.deadline == nil, !exists else { return }
-    for step in Step.allCases { replace([], of: Plan(service: service, step: step)) }
   }
 
-  private mutating func replace(_ new: Set<Read>, of plan: Plan) {
-    let old = exchange(&reads[plan], with: new.isEmpty ? nil : new) ?? []
-    for read in new.subtracting(old) { readers[read, default: []].insert(plan) }
+  private mutating func replace(_ new: Set<Read>, of service: ServiceName) {
+    let old = exchange(&reads[service], with: new.isEmpty ? nil : new) ?? []
+    for read in new.subtracting(old) { readers[read, default: []].insert(service) }
     for read in old.subtracting(new) {
-      readers[read]?.remove(plan)
+      readers[read]?.remove(service)
       if readers[read]?.isEmpty == true { readers[read] = nil }
     }
   }

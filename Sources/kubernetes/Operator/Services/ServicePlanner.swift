@@ -1,59 +1,48 @@
-public import Base
-public import Kubernetes
+internal import Base
+internal import Kubernetes
 internal import NodeObjects
-public import Slices
+internal import Slices
 
 /// Keeps the plans of all services, and recomputes only the plans that a change affects.
 ///
 /// A pass calls `observe`, `readExports` and `plan`, in this order. `ServiceInputs` knows which plans have read an input that
 /// has changed.
-public struct ServicePlanner: Sendable {
-  public struct Configuration: Hashable, Sendable {
-    public var cluster: String
-    public var consent: ExportReader.Consent
+struct ServicePlanner: Sendable {
+  struct Configuration: Hashable, Sendable {
+    var cluster: String
+    var consent: ExportReader.Consent
     /// The peer's namespace.
-    public var home: String
+    var home = ""
     /// The type of ServiceExports, in the version that is served.
-    public var exports: ResourceType
-    public var imports: ResourceType
-    public var dataPath = DataPath.nodes
+    var exports = ResourceType.serviceExports
+    var imports = ResourceType.serviceImports
+    var dataPath = DataPath.nodes
     /// True if the cluster's DNS is kube-dns.
-    public var usesKubeDNS = false
-
-    public init(
-      cluster: String, consent: ExportReader.Consent, home: String = "",
-      exports: ResourceType = .serviceExports, imports: ResourceType = .serviceImports
-    ) {
-      self.cluster = cluster
-      self.consent = consent
-      self.home = home
-      self.exports = exports
-      self.imports = imports
-    }
+    var usesKubeDNS = false
 
     /// The types that have to be complete, because a missing object would look deleted.
     var sources: [ResourceType] { [.services, .endpointSlices, exports, .namespaces] }
   }
 
-  public let configuration: Configuration
+  let configuration: Configuration
   /// The addresses of derived Services, keyed by slice. Names resolve to these addresses in this cluster.
-  public private(set) var addresses: [String: [ServiceName: [IPAddress]]] = [:]
+  private(set) var addresses: [String: [ServiceName: [IPAddress]]] = [:]
   /// Services whose `addresses` changed in the last `readExports`.
-  public private(set) var readdressed: Set<ServiceName> = []
+  private(set) var readdressed: Set<ServiceName> = []
   /// The local addresses of the endpoints of this cluster's exports.
-  public private(set) var localEndpoints: [ServiceName: [ServiceEndpoint]] = [:]
+  private(set) var localEndpoints: [ServiceName: [ServiceEndpoint]] = [:]
   /// Services whose `localEndpoints` changed in the last `readExports`.
-  public private(set) var relocated: Set<ServiceName> = []
+  private(set) var relocated: Set<ServiceName> = []
   /// The changes that the last `plan` makes in the state of exports, for people.
-  public private(set) var statements: [ServiceName: Set<EventRecorder.Statement>] = [:]
+  private(set) var statements: [ServiceName: Set<EventRecorder.Statement>] = [:]
   /// The services that the last `plan` covered.
-  public private(set) var planned: Set<ServiceName> = []
+  private(set) var planned: Set<ServiceName> = []
   /// The routes of all imported services.
-  public private(set) var routes: [ServiceName: ServiceRoutes] = [:]
+  private(set) var routes: [ServiceName: ServiceRoutes] = [:]
   /// The services with a closed `NodeDoor`.
   private(set) var closedDoors: Set<ServiceName> = []
   /// The time after the last `plan` at which a plan changes by itself.
-  public private(set) var recheckAfter: Duration?
+  private(set) var recheckAfter: Duration?
 
   var inputs: ServiceInputs
   private var plans: [ServiceName: ServicePlan] = [:]
@@ -66,14 +55,14 @@ public struct ServicePlanner: Sendable {
   private var observedAt: WallTime?
   private var hasPlanned = false
 
-  public init(_ configuration: Configuration) {
+  init(_ configuration: Configuration) {
     self.configuration = configuration
     inputs = ServiceInputs(
       ServiceIndex(exports: configuration.exports, imports: configuration.imports))
   }
 
   /// The slice of each namespace that takes part.
-  public var namespaces: [String: String] { inputs.facts.namespaces }
+  var namespaces: [String: String] { inputs.facts.namespaces }
   var importing: [String: String] { inputs.facts.importing }
   var index: ServiceIndex { inputs.index }
 
@@ -84,7 +73,7 @@ public struct ServicePlanner: Sendable {
   /// - Parameters:
   ///   - changed: the objects that changed since the last call.
   ///   - change: the change of the view; `nil` if the whole view may have changed.
-  public mutating func observe(
+  mutating func observe(
     _ changed: Changes<ObjectID>, in objects: ClusterObjects, _ view: ClustersetView,
     _ change: ViewChange?, now: WallTime
   ) {
@@ -95,18 +84,13 @@ public struct ServicePlanner: Sendable {
     if changed.contains(where: { $0.type == .serviceCIDRs }) {
       budgets.shares.limit = AddressShares.limit(of: ClusterNetworks.serviceRanges(objects))
     }
-    budgets.names.limitAddresses(by: budgets.shares)
+    // Stand-ins may use half as many addresses as imports.
+    budgets.names.shares.limit = budgets.shares.limit / 2
     restores.observe(changed, in: objects)
     inputs.set(\.restores, to: restores.restores)
     if configuration.dataPath == .gateways, changed.contains(where: { $0.type == .nodeNetworks }) {
       gateways.update(objects)
       inputs.set(\.gatewayTargets, to: gateways.targets)
-    }
-    if changed.contains(MCSSchema.definition) {
-      inputs.set(\.schema, to: MCSSchema(objects, imports: configuration.imports))
-    }
-    if change?.slices.isEmpty != true {
-      inputs.set(\.sliceFamilies, to: ExportReader.families(view, configuration.cluster))
     }
     updateFamilies(changed, objects)
     updateOptOuts(changed, objects)
@@ -162,15 +146,15 @@ public struct ServicePlanner: Sendable {
   // MARK: Exports
 
   /// The desired exports of the services that changed.
-  public struct Exports: Sendable {
-    public var services: LocalServices
+  struct Exports: Sendable {
+    var services: LocalServices
     /// The services that were examined.
-    public var only: Set<ServiceName>
+    var only: Set<ServiceName>
     /// False if a store is truncated. A missing object may then still exist, so no export may be withdrawn.
-    public var mayWithdraw: Bool
+    var mayWithdraw: Bool
   }
 
-  public mutating func readExports(_ objects: ClusterObjects, _ view: ClustersetView) -> Exports {
+  mutating func readExports(_ objects: ClusterObjects, _ view: ClustersetView) -> Exports {
     (readdressed, relocated) = ([], [])
     let (services, now) = (inputs.stale.sorted(), observedAt ?? WallTime(milliseconds: 0))
     for service in services {
@@ -178,7 +162,7 @@ public struct ServicePlanner: Sendable {
       let old = plans[service] ?? ServicePlan()
       var new = old
       new.readExport(reader)
-      inputs.record(reader, of: .export)
+      inputs.recordExport(reader)
       plans[service] = new
       if new.localEndpoints != old.localEndpoints {
         localEndpoints[service] = new.localEndpoints
@@ -205,7 +189,7 @@ public struct ServicePlanner: Sendable {
   ///   - reachability: the reachable clusters, keyed by slice.
   ///   - refusals: the reasons why services are not exported.
   /// - Returns: all outstanding requests, including those of earlier passes, grouped by service.
-  public mutating func plan(
+  mutating func plan(
     _ objects: ClusterObjects, _ view: ClustersetView, reachability: [String: Reachability],
     refusals: [ServiceName: String], now: WallTime
   ) -> [ObjectDiffer.Action] {
@@ -214,10 +198,9 @@ public struct ServicePlanner: Sendable {
     inputs.advance(to: now)
     inputs.stale.formUnion(budgets.quotas.due(at: now))
     planStaleServices(objects, view, now: now)
-    inputs.stale.formUnion(budgets.shares.retry() + budgets.names.retry())
-    recheckAfter = [
-      inputs.delay(from: now), budgets.quotas.delay(from: now), newNamespaces.delay(from: now),
-    ].compactMap { $0 }.min()
+    inputs.stale.formUnion(budgets.shares.retry() + budgets.names.shares.retry())
+    let next = [inputs.deadline, budgets.quotas.deadline, newNamespaces.deadline].compactMap { $0 }
+    recheckAfter = next.min().map { .milliseconds($0 - min($0, now.milliseconds)) }
     let flooding = view.slices.mapValues(\.clustersOverExportLimit)
     return roundRobin(unsettled).compactMap { plans[$0] }.flatMap { plan in
       guard let slice = plan.slice, let source = plan.source, !plan.isShared,
@@ -247,7 +230,7 @@ public struct ServicePlanner: Sendable {
       let service = reader.service
       var plan = plans[service] ?? ServicePlan()
       let found = plan.planObjects(reader, &budgets, isFirst: !hasPlanned)
-      inputs.record(reader, of: .objects)
+      inputs.record(reader)
       (plans[service], routes[service]) = (plan.isEmpty ? nil : plan, plan.routes)
       statements[service] = found.isEmpty ? nil : found
       unsettled.remove(service)
@@ -309,7 +292,7 @@ public struct ServicePlanner: Sendable {
   }
 
   /// The reasons why services are not exported although they ask for it, ascending.
-  public var refusals: [ServiceExportReconciler.Refusal] {
+  var refusals: [ServiceExportReconciler.Refusal] {
     plans.compactMap { service, plan in
       plan.refusal.map {
         ServiceExportReconciler.Refusal(
@@ -319,5 +302,5 @@ public struct ServicePlanner: Sendable {
   }
 
   /// Returns the export of a service; `nil` if the service exports nothing.
-  public func local(_ service: ServiceName) -> LocalService? { plans[service]?.local }
+  func local(_ service: ServiceName) -> LocalService? { plans[service]?.local }
 }

@@ -86,10 +86,8 @@ struct ServiceQuotas: Sendable {
     return out
   }
 
-  /// Returns the time until the next `due` has an effect.
-  func delay(from now: WallTime) -> Duration? {
-    pauses.values.compactMap { $0 }.min().map { .milliseconds($0 - min($0, now.milliseconds)) }
-  }
+  /// The wall-clock milliseconds at which `due` next has an effect.
+  var deadline: UInt64? { pauses.values.compactMap { $0 }.min() }
 
   /// Returns true if the namespace has room for a Service, and keeps that room until `release`.
   ///

@@ -66,6 +66,7 @@ final class ServiceReader: ObjectSource {
   func isComplete(_ type: ResourceType) -> Bool { self.completeTypes.contains(type) }
 
   var namespace: K8s.Namespace? { self.get(K8s.Namespace.self, ObjectKey(name: service.namespace)) }
+  var schema: MCSSchema { MCSSchema(self, imports: configuration.imports) }
   var isExported: Bool { index.isExported(service) }
   /// The EndpointSlices of the cluster's own Service, ascending.
   var ownEndpointSlices: [K8s.EndpointSlice] { index.endpointSlices(of: service, in: objects) }
@@ -82,8 +83,9 @@ final class ServiceReader: ObjectSource {
   // MARK: Slices
 
   /// The slice from which the service's namespace gets imports. Plans may read only their own service in a slice.
-  var slice: SliceView? {
-    guard let name = self[\.importing, service.namespace] else { return nil }
+  var slice: SliceView? { self[\.importing, service.namespace].flatMap(slice(named:)) }
+
+  func slice(named name: String) -> SliceView? {
     reads.insert(Read(Source.slice, name))
     return view.slices[name]
   }
