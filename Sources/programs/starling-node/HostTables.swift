@@ -18,7 +18,7 @@ struct HostTables {
   mutating func load(_ table: NFTable) throws -> Bool {
     if trusted.contains(table.name), loader.loaded[table.name] == table { return false }
     let found = try table.fingerprint()
-    if found != fingerprints[table.name] { loader.loaded[table.name] = nil }
+    if found == nil || found != fingerprints[table.name] { loader.loaded[table.name] = nil }
     let hasWritten = try write(table)
     fingerprints[table.name] = hasWritten ? try table.fingerprint() : found
     trusted.insert(table.name)
