@@ -19,8 +19,8 @@ import Testing
     let reader = ServiceReader(
       service.service, .init(cluster: "a", consent: .all), inputs, ClusterObjects(),
       ClustersetView(), now: WallTime(milliseconds: 0))
-    return RoutePlanner(service, in: slice, reader, own: []).routes(borrower: nil).failovers
-      .compactMap { $0.fallback(isDiverted: isDiverted) }
+    return RoutePlanner(service, in: slice, reader, own: []).routes(borrower: nil).fallbacks(
+      isDiverted: isDiverted)
   }
 
   private func tiers(order: [TrafficPolicy.Place], reachable: Set<String> = ["b", "c"]) throws
@@ -69,6 +69,20 @@ import Testing
     #expect(
       plan.failover.targets(for: silent)?.map(\.description)
         == (failsOver ? ["10.11.49.1:8080"] : nil))
+  }
+
+  @Test func theImportKeepsItsFallbackWhileAnOwnPortOfThatNameServesLocally() throws {
+    let kind = RouteWorld.Kind(
+      name: "web", spec: ["ports": [["name": "http", "port": 8080]]], isExported: false)
+    var world = try RouteWorld(.agents, [kind])
+    world.world.put(.serviceExports, "shop", "web")
+    try world.settle(for: 20)
+    let imported = try #require(
+      ClustersetView(world.world.registers).slices["bench"]?.services.first)
+    #expect(imported.ports.map(\.port) == [80] && imported.clusters == ["a", "b", "c"])
+    let plan = try #require(try world.plans["node without b"])
+    let silent = TransportEndpoint(try #require(IPEndpoint("10.11.33.1:8080")), .tcp)
+    #expect(plan.failover.targets(for: silent)?.map(\.description) == ["10.11.49.1:8080"])
   }
 
   @Test func nodesMayProbeUnlessThePolicyKnowsBetter() throws {

@@ -50,7 +50,7 @@ public struct ElementSet: Hashable, Sendable {
   public var name: String
   /// The type and the options, such as `type ipv4_addr : ipv4_addr`.
   var declaration: [String]
-  /// `nil` if rules fill the set. Of elements with one key the first counts, because the kernel would refuse a second value.
+  /// The elements; `nil` if rules fill the set. Of those with one key the first counts, because the kernel would refuse a second value.
   public var elements: [Element]?
 
   public init(_ name: String, _ declaration: [String], _ elements: [Element]?) {

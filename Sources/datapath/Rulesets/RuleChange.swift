@@ -16,7 +16,7 @@ public enum RuleChange<Rule: Hashable & Sendable>: Sendable {
 }
 
 extension RuleTable {
-  /// Returns the change from the table that the kernel has; `nil` if nothing differs.
+  /// Returns the change from the table that was loaded last; `nil` if nothing differs.
   ///
   /// - Parameter old: `nil` if the kernel may have anything.
   public func changes(from old: RuleTable?) -> RuleChange<Rule>? {

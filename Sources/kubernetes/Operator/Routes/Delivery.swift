@@ -2,6 +2,7 @@ internal import Base
 internal import Kubernetes
 
 /// The way in which the routes of an ordinary name reach its clients. `rules` is the one table of what follows from that.
+/// On `RemotePath.nodes`, each way whose chooser is the proxy also has diversions. With `proxyOnly` they miss the clients.
 ///
 /// Every client of a Service gets what its EndpointSlices list, and only Pods of the slice reach other clusters. So borrowed
 /// endpoints usually stay out of kube-proxy's choice while an own Pod serves, and diversions carry out the traffic policy.

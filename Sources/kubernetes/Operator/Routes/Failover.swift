@@ -15,14 +15,14 @@ struct Failover: Equatable, Sendable {
   fileprivate var offers: [Route.Offer]
   /// The present selection, then the one without its clusters, and so on.
   fileprivate var tiers: [EndpointSelection]
-  /// True if clients of the import may use another cluster, and have an alternative to it.
+  /// True if clients may use another cluster, and have an alternative to it.
   fileprivate var hasAlternative: Bool
 
   /// Returns the entry for the NodeTables; `nil` if nodes need none.
   ///
   /// - Parameter isDiverted: true if nodes divert connections from the Service's own Pods, which are an alternative even
   ///   without an export.
-  func fallback(isDiverted: Bool) -> NodeFallback? {
+  fileprivate func fallback(isDiverted: Bool) -> NodeFallback? {
     guard isDiverted || hasAlternative, !tiers.isEmpty else { return nil }
     var out = entry
     out.tiers = tiers.map { tier in
@@ -42,31 +42,33 @@ struct Failover: Equatable, Sendable {
   }
 }
 
+extension ServiceRoutes {
+  /// Returns the entries for the NodeTables. Of a port's failovers, the first that nodes need counts.
+  func fallbacks(isDiverted: Bool) -> [NodeFallback] {
+    var ports: Set<ServicePort> = []
+    return failovers.compactMap { $0.fallback(isDiverted: isDiverted) }.filter {
+      ports.insert(ServicePort(port: $0.port, transport: $0.transport)).inserted
+    }
+  }
+}
+
 extension RoutePlanner {
-  /// Returns one for each port of the import, and for each port of the ordinary name that has other exporters.
+  /// Returns one for each port of the ordinary name that has more exporters than the import, and then those of the import.
   ///
-  /// A node sees only the endpoint that kube-proxy has chosen, and not the name that was called. So where the ordinary name
-  /// has more exporters for a port than the import, both names fail over to those.
+  /// A node sees only the endpoint that kube-proxy has chosen, and not the name that was called. So while the ordinary name
+  /// uses other clusters, both names fail over to the exporters of either.
   func failovers(borrowed: [ServicePort]) -> [Failover] {
-    var groups = signed.ports.map {
-      (port: $0, offers: offers(for: $0, among: signed.exports, matching: .number))
+    let imported = signed.ports.map {
+      ($0, offers(for: $0, among: signed.exports, matching: .number))
     }
-    func includes(_ all: [Route.Offer], _ some: [Route.Offer]) -> Bool {
-      some.allSatisfy { one in
-        all.contains { $0.port == one.port && $0.export.cluster == one.export.cluster }
-      }
-    }
-    for port in borrowed {
+    let wider = borrowed.compactMap { port -> (ServicePort, [Route.Offer])? in
       let found = offers(for: port, among: signed.exports, matching: .numberOrName)
-      guard let first = found.first, !groups.contains(where: { includes($0.offers, found) })
-      else { continue }
-      if let index = groups.firstIndex(where: { includes(found, $0.offers) }) {
-        groups[index].offers = found
-      } else {
-        groups.append((first.port, found))
-      }
+      let base = imported.first { own, _ in found.contains { $0.port.key == own.key } }
+      let known = base?.1 ?? []
+      let more = found.filter { new in !known.contains { $0.export.cluster == new.export.cluster } }
+      return more.first.map { (base?.0 ?? $0.port, known + more) }
     }
-    return groups.map { failover(for: $0.port, $0.offers) }
+    return (wider + imported).map(failover)
   }
 
   private func failover(for port: ServicePort, _ offers: [Route.Offer]) -> Failover {

@@ -73,7 +73,7 @@ public struct ServiceRoutes: Equatable, Sendable {
   public internal(set) var overall: EndpointSelection?
   /// The routes of the import's ports, and then of the exports' ports that the import has under another number.
   var imported: [Route] = []
-  /// The routes of the ordinary name; `nil` if no Service of that name gets endpoints of other clusters.
+  /// The routes of the ordinary name; `nil` if the cluster has no `Borrower` of that name.
   public internal(set) var ordinary: OrdinaryRoutes?
   var failovers: [Failover] = []
 

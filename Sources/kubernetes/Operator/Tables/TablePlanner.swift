@@ -205,8 +205,7 @@ struct TablePlanner: Sendable {
       let isServed = !keeps && pass.layout.namespaces[service.namespace] == name
       let routes = isServed ? pass.services.routes[service] : nil
       Self.set(routes?.door, of: service, in: &table)
-      let isDiverted = table.leaving.contains(service)
-      var own = (routes?.failovers ?? []).compactMap { $0.fallback(isDiverted: isDiverted) }
+      var own = routes?.fallbacks(isDiverted: table.leaving.contains(service)) ?? []
       table.fallbackSize -= table.fallbackSizes.removeValue(forKey: service) ?? 0
       let size = own.reduce(0) { $0 + $1.endpoints.count }
       table.lackingFallbacks.remove(service)
