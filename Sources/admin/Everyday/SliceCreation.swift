@@ -55,12 +55,22 @@ package struct SliceCreation: Sendable {
       // It must not leave before its cluster serves the new slice.
       (request.needsConfirmation, request.wait) = (true, request.wait ?? .seconds(30))
     }
+    // A run that was interrupted has made the slice, and has not set all labels.
+    var isResumed = false
+    if labelled.contains(where: { $0.namespace.labels[SliceLabel.key] != name }) {
+      isResumed = try await exists(with: members)
+    }
+    if isResumed, !moving.isEmpty {
+      try session.confirm("Move these namespaces?", isConfirmed: request.isConfirmed)
+    }
     var late: AdminError?
     do {
-      try await session.change(request) { snapshot throws(AdminError) in try plan(members, snapshot)
+      try await session.change(request) { snapshot throws(AdminError) in
+        guard isResumed else { return try plan(members, snapshot) }
+        return try SliceWork.plan(try SliceWork.manifest(name, snapshot), snapshot)
       }
     } catch let error as AdminError where error.status == .timedOut {
-      // The slice exists, so the same command cannot set the labels later.
+      // The slice exists, so the namespaces that leave no other slice get their labels.
       late = error
     }
     for (site, namespace) in labelled {
@@ -79,6 +89,16 @@ package struct SliceCreation: Sendable {
     var out = Set(clusters)
     for site in sites { out.insert(try await site.name()) }
     return out.sorted()
+  }
+
+  /// Returns whether the slice exists with the members, the namespaces and the range of this command.
+  private func exists(with members: [String]) async throws -> Bool {
+    let snapshot = try await session.withPeer { try await session.signingState($0).snapshot }
+    guard let present = try? SliceWork.manifest(name, snapshot) else { return false }
+    if let cidr, present.network.cidr != cidr { return false }
+    let wanted = Set(namespaces)
+    return present.members.map(\.cluster).sorted() == members
+      && present.members.allSatisfy { Set($0.namespaces) == wanted }
   }
 
   private func plan(_ members: [String], _ snapshot: RegisterSnapshot) throws(AdminError)

@@ -72,7 +72,10 @@ extension AdminSession {
   public func makeClusterSet(_ request: ClusterSetRequest) throws(AdminError) -> ClusterSetReport {
     let folder = request.folder ?? context.folder
     let genesisFile = "\(folder)/genesis"
-    guard context.genesis == nil, !Files.exists(genesisFile) else {
+    // This file says that the folder's keys and genesis are from an interrupted run, and not in use.
+    let mark = "\(folder)/init.unfinished"
+    let isResumed = Files.exists(mark)
+    guard context.genesis == nil, isResumed || !Files.exists(genesisFile) else {
       throw AdminError(
         .failed,
         "\(context.genesis == nil ? genesisFile : context.path): a ClusterSet already exists",
@@ -91,25 +94,43 @@ extension AdminSession {
     // Everything is checked before a key is made.
     _ = try make(SigningKey().publicKey, SigningKey().publicKey)
     try TextFile.makeDirectory(folder)
+    let ownKeyFile = "\(folder)/root.key"
+    if !isResumed {
+      if options.key == nil { try TextFile.checkIsNew(ownKeyFile) }
+      try TextFile.write([], to: mark)
+    }
     let keyFile: String
     let key: PublicKey
     if let given = options.key {
       (keyFile, key) = (expanded(given), try showKey(given).key)
+    } else if let left = try? showKey(ownKeyFile), left.isEncrypted == request.isEncrypted {
+      note("continuing an interrupted run, with its key \(ownKeyFile)")
+      (keyFile, key) = (left.file, left.key)
     } else {
-      let made = try makeKey(at: "\(folder)/root.key", isEncrypted: request.isEncrypted)
+      let made = try makeKey(at: ownKeyFile, isEncrypted: request.isEncrypted)
       (keyFile, key) = (made.file, made.key)
     }
     let nextKeyFile = request.nextKey ?? "\(folder)/root-2.key"
     let nextKey = try existingOrNewKey(nextKeyFile, isEncrypted: request.isEncrypted)
-    let (genesis, nextRoot) = try make(key, nextKey)
-    try NextRootKey.write(nextRoot, besides: nextKeyFile)
-    try TextFile.write(genesis.bytes, to: genesisFile)
+    let (fresh, nextRoot) = try make(key, nextKey)
+    let genesis: Genesis
+    if let left = try? ClusterSetMaker.read(genesisFile), left.name == fresh.name,
+      left.zones == fresh.zones, left.root == fresh.root, left.nextRoot == fresh.nextRoot
+    {
+      genesis = left
+    } else {
+      try TextFile.checkIsNew(genesisFile)
+      try NextRootKey.write(nextRoot, besides: nextKeyFile)
+      try TextFile.write(fresh.bytes, to: genesisFile)
+      genesis = fresh
+    }
     var context = context
     context.clusterSet = genesis.name
     context.genesis = Self.absolute(genesisFile)
     context.key = Self.absolute(key: keyFile)
     context.peer = try namedByFlag()?.description ?? context.peer
     try context.save()
+    try? Files.remove(mark)
     return ClusterSetReport(
       id: genesis.id, name: genesis.name, rootKeys: genesis.root.keys,
       rootThreshold: genesis.root.threshold, keyFile: keyFile, nextKeyFile: nextKeyFile,

@@ -16,7 +16,7 @@ extension AdminSession {
     return try await withPeer(at: try await peer(outside: request.cluster)) { client in
       let members = try await client.get("/v1/members", as: [APIMember].self)
       let old = members.filter { $0.cluster == request.cluster }
-      guard !old.isEmpty else {
+      if old.isEmpty, try await !awaitsReplacement(request.cluster, client) {
         throw AdminError.usage(
           "the cluster \(request.cluster) has no peers",
           fix: "To add it: starling token create --cluster \(request.cluster)")
@@ -51,6 +51,14 @@ extension AdminSession {
       }
       return made
     }
+  }
+
+  /// Returns whether an earlier run has ended a cluster's peers, and no peer has used its token. That token may be lost.
+  private func awaitsReplacement(_ cluster: String, _ client: PeerClient) async throws -> Bool {
+    let grants = try await client.get("/v1/grants", as: APIGrants.self).grants
+    let hadPeers = grants.contains { $0.state == .void && $0.capabilities.contains(.own(cluster)) }
+    return hadPeers
+      && Enrolments.open(in: grants).contains { $0.cluster == cluster && $0.all.isEmpty }
   }
 
   /// The usual peer may be the one that is replaced. Unless a flag names it, another remembered one then stands in.

@@ -1,5 +1,6 @@
 public import API
 public import Base
+internal import FoundationEssentials
 internal import Identity
 internal import POSIX
 internal import Replication
@@ -75,6 +76,10 @@ public struct RootRotationReport: Codable, Hashable, Sendable {
 extension AdminSession {
   /// Replaces the root keys: the present ones and those that they name as their successors sign.
   public func rotateRoot(_ request: RootRotationRequest) async throws {
+    if let report = try await interruptedRotation(request) {
+      note("continuing an interrupted run, which has replaced the root keys")
+      return try await conclude(report, at: try peerAddress(), request)
+    }
     try await withPeer { client in
       // What was signed offline belongs to the present version.
       try await Delivery(self).flush(try await signingState(client).outbox, to: client)
@@ -221,21 +226,65 @@ extension AdminSession {
       note(NextRootKey.advice(nextFile, holders: root.keys.count))
       return
     }
-    let delivery = Delivery(self, showsProgress: !request.format.isStructured)
     // Clusters that can be reached have these before the root changes, and miss no register in between.
     for changeset in changesets.dropLast() {
       _ = try await Delivery(self, wait: .seconds(10)).send([changeset], to: client)
     }
-    var done = try await delivery.send([change], to: client)
-    report.results = done.results
-    report.keyFile = try adopt(newFile, version: report.version)
+    if let record = try? JSONEncoder().encode(report) {
+      try? TextFile.write([UInt8](record), to: rotationMark, replacing: true)
+    }
+    report.results = try await Delivery(self).send([change], to: client).results
+    try await conclude(report, at: client.address, request)
+  }
+
+  /// The file with the report of a rotation. It exists from before the change is sent until the context has the new key.
+  private var rotationMark: String { "\(context.folder)/rotation.unfinished" }
+
+  /// Returns the report of a rotation that is in effect while the context still has the former key.
+  private func interruptedRotation(_ request: RootRotationRequest) async throws
+    -> RootRotationReport?
+  {
+    guard let bytes = try? TextFile.readBytes(rotationMark),
+      var report = try? JSONDecoder().decode(RootRotationReport.self, from: Data(bytes))
+    else { return nil }
+    let own = try showKey(nil).key
+    report.keyFile = request.newKey ?? report.keyFile
+    guard !report.rootKeys.contains(own), let new = try? showKey(report.keyFile).key,
+      report.rootKeys.contains(new)
+    else { return nil }
+    let grants: [APIGrant]
+    do {
+      let session = try self.session(signingWith: report.keyFile)
+      grants = try await session.withPeer {
+        try await $0.get("/v1/grants", as: APIGrants.self).grants
+      }
+    } catch let error as AdminError where error.message.hasPrefix("The key may not read") {
+      return nil
+    }
+    let id = report.id
+    return grants.contains { $0.id == id && $0.state == .valid } ? report : nil
+  }
+
+  /// After a rotation, the peer no longer answers requests that the former key signs.
+  private func session(signingWith key: String) throws(AdminError) -> AdminSession {
+    var options = options
+    options.key = key
+    return try AdminSession(options, environment: environment)
+  }
+
+  /// Takes the steps that follow the peer's acceptance of the new root.
+  private func conclude(
+    _ accepted: RootRotationReport, at address: PeerAddress, _ request: RootRotationRequest
+  ) async throws {
+    var report = accepted
+    report.keyFile = try adopt(accepted.keyFile, version: accepted.version)
+    try? Files.remove(rotationMark)
+    var done = DeliveryReport(results: accepted.results)
     if let wait = request.wait {
-      // The peer no longer answers requests that the old key signs.
-      var options = options
-      options.key = report.keyFile
-      let session = try AdminSession(options, environment: environment)
-      try await session.withPeer(at: client.address, silence: wait + .seconds(10)) {
-        try await delivery.follow([change.id], for: wait, $0, &done)
+      let delivery = Delivery(self, showsProgress: !request.format.isStructured)
+      let session = try self.session(signingWith: report.keyFile)
+      try await session.withPeer(at: address, silence: wait + .seconds(10)) {
+        try await delivery.follow([accepted.id], for: wait, $0, &done)
       }
     }
     try print(report, request.format) {

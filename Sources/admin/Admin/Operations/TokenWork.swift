@@ -250,6 +250,7 @@ extension AdminSession {
       answer = try await client.post(
         "/v1/join", Array(body.utf8), mediaType: "application/json", as: APIJoinAnswer.self)
     } catch let error as AdminError where error.status != .unreachable {
+      if let earlier = await earlierJoin(with: token, client) { return earlier }
       throw await releaseMismatch(of: token, client) ?? error
     }
     guard let wait else { return answer }
@@ -269,6 +270,21 @@ extension AdminSession {
       try await Task.sleep(for: .milliseconds(100))
     }
     return answer
+  }
+
+  /// Returns the answer for a peer that has joined with this token already; `nil` for any other peer.
+  private func earlierJoin(with text: String, _ client: PeerClient) async -> APIJoinAnswer? {
+    guard let token = try? JoinToken(String(text.prefix { $0 != "\n" }), crypto: .sodium),
+      let status = try? await client.get("/v1/status", as: APIStatus.self),
+      let clusterSet = status.clusterSet, clusterSet.id == token.genesis.id,
+      status.phase == .joined, status.cluster == token.cluster,
+      let trust = try? await client.get("/v1/grants", as: APIGrants.self)
+    else { return nil }
+    let isUsed = trust.grants.contains { $0.subject == status.key && $0.under == token.grant }
+    guard isUsed || token.kind == .invitation else { return nil }
+    return APIJoinAnswer(
+      clusterSet: clusterSet, cluster: status.cluster, node: status.node, key: status.key,
+      phase: status.phase)
   }
 
   /// A peer of release 0.1.0 asks for a new token, which it would refuse too.
