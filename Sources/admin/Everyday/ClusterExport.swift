@@ -1,5 +1,6 @@
 package import Admin
 internal import Base
+internal import Installer
 internal import InstallerIO
 internal import Kubernetes
 package import Slices
@@ -23,8 +24,8 @@ package struct ClusterExport: Sendable {
     session.print("\(lines: KubernetesObject(.serviceExports, key).json.yaml)")
   }
 
-  /// Lets the namespace take part in each cluster, and exports the Service where it exists. It looks at all clusters before
-  /// it changes one.
+  /// Lets the namespace take part in each cluster, and exports the Service where a user has made it. It looks at all
+  /// clusters before it changes one.
   ///
   /// - Parameter wanted: the slice; `nil`: that of the namespace.
   package func run(slice wanted: String?) async throws {
@@ -33,12 +34,15 @@ package struct ClusterExport: Sendable {
     for site in try ContextCluster.all(contexts, session) {
       let namespace = try await site.namespace(service.namespace)
       let slice = try await slice(of: namespace, wanted: wanted, site)
-      steps.append((site, namespace, slice, try await site.client.get(.services, key) != nil))
+      let found = try await site.client.get(.services, key)
+      // A ServiceExport beside a stand-in makes the peer delete the stand-in.
+      let hasService = found.map { !Ownership.isOfPeer(service: $0) } ?? false
+      steps.append((site, namespace, slice, hasService))
     }
     guard steps.contains(where: \.hasService) else {
       let names = try? await steps.first?.site.client.list(
         .services, namespace: service.namespace, most: 1000
-      ).map(\.name)
+      ).filter { !Ownership.isOfPeer(service: $0) }.map(\.name)
       let near = NameRules.nearest(to: service.name, among: names ?? []).map {
         "; did you mean \($0)?"
       }
@@ -54,7 +58,11 @@ package struct ClusterExport: Sendable {
       try await step.site.create(KubernetesObject(type, key), type)
     }
     for step in steps {
-      if step.hasService { try await waitUntilReady(step.site) }
+      if step.hasService {
+        try await waitUntilReady(step.site)
+      } else {
+        await warnOfStrayExport(step.site)
+      }
       session.print(
         step.hasService
           ? "\(step.site.title): exported \(service) into slice \(step.slice)\n"
@@ -67,14 +75,14 @@ package struct ClusterExport: Sendable {
   }
 
   /// Deletes the ServiceExport. The namespace keeps its label, which other services need.
-  package func takeBack() async throws {
+  package func takeBack(ignoresAbsent: Bool) async throws {
     var wasExported = false
     for site in try ContextCluster.all(contexts, session) {
       let isDeleted = try await site.client.delete(try await site.client.exports(), key)
       session.print("\(site.title): \(service) is \(isDeleted ? "no longer" : "not") exported\n")
       wasExported = wasExported || isDeleted
     }
-    guard wasExported else {
+    guard wasExported || ignoresAbsent else {
       throw AdminError(
         .failed, "ServiceExport \(service) not found",
         fix: "`starling get services` lists the exporters.")
@@ -99,6 +107,17 @@ package struct ClusterExport: Sendable {
       )
     }
     return label
+  }
+
+  /// The ServiceExport stays, because its Service may follow, as in a restore.
+  private func warnOfStrayExport(_ site: ContextCluster) async {
+    guard let type = try? await site.client.exports(),
+      (try? await site.client.get(type, key)) != nil
+    else { return }
+    let flag = site.client.context.isEmpty ? "" : " --context \(site.client.context)"
+    session.note(
+      "warning: \(site.title): the ServiceExport \(service) has no Service, and keeps a stand-in from having that name. To delete it: starling unexport \(service)\(flag)"
+    )
   }
 
   private func waitUntilReady(_ site: ContextCluster) async throws {

@@ -60,11 +60,18 @@ package struct HostExport: Sendable {
   }
 
   /// Returns when the peer has withdrawn the export.
-  package func takeBack() async throws {
+  package func takeBack(ignoresAbsent: Bool) async throws {
     try await session.withPeer { client in
-      try await client.change(host: APIHostChange(unexport: "\(service)"))
+      var wasExported = true
+      do {
+        try await client.change(host: APIHostChange(unexport: "\(service)"))
+      } catch let error as AdminError
+        where ignoresAbsent && error.message.hasPrefix(APIProblem.notFound("").title)
+      {
+        wasExported = false
+      }
       _ = try await published(client) { $0 == nil }
-      session.print("\(service) is no longer exported\n")
+      session.print("\(service) is \(wasExported ? "no longer" : "not") exported\n")
     }
   }
 

@@ -1,5 +1,6 @@
 package import Admin
 internal import Base
+internal import Planning
 internal import Replication
 package import Slices
 
@@ -54,9 +55,10 @@ package struct SpreadChange: Sendable {
   }
 
   /// Deletes the spread. The Deployments keep their counts.
-  package func delete(_ request: ChangeRequest) async throws {
+  package func delete(_ request: ChangeRequest, ignoresAbsent: Bool) async throws {
     try await session.change(request) { snapshot throws(AdminError) in
       guard let name = try holder(in: snapshot) else {
+        if ignoresAbsent { return ChangePlan() }
         throw AdminError(
           .failed, "spread \(deployment) not found", fix: "See `starling get spreads`.")
       }

@@ -117,6 +117,13 @@ public enum Ownership {
       || service.spec["selector"]?.members?.isEmpty == false
   }
 
+  /// Whether a peer made a Service, such as a stand-in or an alias, and no user has taken it over.
+  public static func isOfPeer(service object: KubernetesObject) -> Bool {
+    let service = K8s.Service(object)
+    if service.isStandIn { return !service.isTakenStandIn }
+    return ObjectDiffer.isOurs(object) && !isTakenAlias(object)
+  }
+
   /// Whether the installer created a CRD of the MCS API, and no other program has applied it since.
   public static func isCreated(definition: KubernetesObject) -> Bool {
     definition.labels[partOf] == ObjectNames.manager

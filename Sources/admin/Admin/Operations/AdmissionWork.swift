@@ -47,9 +47,11 @@ extension AdminSession {
         Founders(context, of: state.clusterSet).forget()
         if let file = request.file { return try write(changesets, choice, state, to: file) }
         try Delivery.check(choice, how: "starling admit \(request.cluster) \(key.hex)")
-        let report = try await Delivery(self).send(changesets, outbox: state.outbox, to: client)
+        let admitted = try await original(of: changesets[0], state, client)
+        let report = try await Delivery(self).send(
+          [admitted] + Array(changesets.dropFirst()), outbox: state.outbox, to: client)
         remember(key, of: request.cluster, state)
-        try print(TrustReport(changesets[0], results: report.results), format) {
+        try print(TrustReport(admitted, results: report.results), format) {
           "admitted \(request.cluster), fingerprint \(key.fingerprint)\n"
         }
         await sealUsedTokens(state, client)
@@ -87,7 +89,16 @@ extension AdminSession {
       status.cluster = try await invite(request, client)
       status.phase = .waiting
     }
-    guard status.phase == .waiting || hasFounded(status) else {
+    var isExpected = status.phase == .waiting || hasFounded(status)
+    if !isExpected, status.cluster == request.cluster {
+      // An earlier run has admitted it.
+      let (key, message) = (status.key, Self.admissionMessage(request.cluster))
+      let grants = try await client.get("/v1/grants", as: APIGrants.self).grants
+      isExpected = grants.contains {
+        $0.state == .valid && $0.subject == key && $0.message == message
+      }
+    }
+    guard isExpected else {
       throw AdminError(
         .failed,
         "the peer at \(client.address) does not wait for admission: its phase is \(status.phase)",
@@ -139,8 +150,10 @@ extension AdminSession {
     return try builder.changeset(
       writes: isKnown ? [] : [RegisterWrite(path: path, value: .map(fields: [:]))],
       grant: Grant(subject: key, capabilities: [.own(cluster)]),
-      message: "admit a peer of \(cluster)", after: state.snapshot)
+      message: Self.admissionMessage(cluster), after: state.snapshot)
   }
+
+  private static func admissionMessage(_ cluster: String) -> String { "admit a peer of \(cluster)" }
 
   /// With what was signed before: the peer may not have it.
   private func write(

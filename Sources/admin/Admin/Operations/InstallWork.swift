@@ -295,8 +295,7 @@ extension AdminSession {
   package func removeMember(_ cluster: String, at address: PeerAddress) async throws {
     try await withPeer(at: address) { client in
       let state = try await signingState(client)
-      let isKnown = state.snapshot.table.value(SlicePath.cluster(cluster).text) != nil
-      guard isKnown || !ClusterRemoval.end(of: cluster, state.grants).isEmpty else {
+      guard ClusterRemoval.exists(cluster, in: state.snapshot, grants: state.grants) else {
         return await endSigning(of: cluster, state, client)
       }
       let removal = try ClusterRemoval(

@@ -99,21 +99,42 @@ extension AdminSession {
       return
     }
     try Delivery.check(choice, how: how)
-    let report = try await Delivery(self).send([changeset], outbox: state.outbox, to: client)
-    let done = TrustReport(changeset, results: report.results)
+    let sent = try await original(of: changeset, state, client)
+    let report = try await Delivery(self).send([sent], outbox: state.outbox, to: client)
+    let done = TrustReport(sent, results: report.results)
     try print(done, format) {
-      changeset.grant == nil
-        ? "changeset \(changeset.id.short) accepted\n" : "grant \(changeset.id.hex)\n"
+      sent.grant == nil ? "changeset \(sent.id.short) accepted\n" : "grant \(sent.id.hex)\n"
     }
-    await sealUsedTokens(state, client, ended: changeset.floors)
+    await sealUsedTokens(state, client, ended: sent.floors)
+  }
+
+  /// Returns the valid grant that a changeset only repeats, or else that changeset. A second grant would outlast the
+  /// revocation of the first.
+  func original(
+    of changeset: Changeset, _ state: SigningState, _ client: PeerClient
+  ) async throws -> Changeset {
+    guard let grant = changeset.grant, changeset.writes.isEmpty, changeset.floors.isEmpty else {
+      return changeset
+    }
+    for known in state.grants where known.state == .valid && known.subject == grant.subject {
+      guard known.under == changeset.under, known.message == changeset.message else { continue }
+      let earlier = try await client.changeset(known.id).0
+      guard earlier.grant == grant else { continue }
+      note("the key has this grant already")
+      return earlier
+    }
+    return changeset
   }
 
   /// Takes a cluster out: its admission, and the grants of its peers and tokens.
   public func remove(
-    cluster: String, force: Bool, _ request: ChangeRequest
+    cluster: String, force: Bool, ignoresAbsent: Bool = false, _ request: ChangeRequest
   ) async throws {
     try await withPeer { client in
       let state = try await signingState(client)
+      if ignoresAbsent, !ClusterRemoval.exists(cluster, in: state.snapshot, grants: state.grants) {
+        return note("cluster \(cluster) not found; nothing was sent")
+      }
       let removal = try ClusterRemoval(
         cluster, from: state.snapshot, grants: state.grants, force: force)
       let loss = await client.trafficLoss(

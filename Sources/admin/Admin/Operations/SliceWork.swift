@@ -84,11 +84,14 @@ public enum SliceWork {
     return try plan(manifest, snapshot)
   }
 
+  /// Removes a member. With `ignoresAbsent`, the plan for a member or a slice that does not exist is empty.
   public static func leave(
-    _ slice: String, _ cluster: String, _ snapshot: RegisterSnapshot
+    _ slice: String, _ cluster: String, _ snapshot: RegisterSnapshot, ignoresAbsent: Bool = false
   ) throws(AdminError) -> ChangePlan {
+    if ignoresAbsent, !snapshot.has(slice: slice) { return ChangePlan() }
     var manifest = try manifest(slice, snapshot)
-    manifest.members.remove(at: try index(of: cluster, in: manifest))
+    if !ignoresAbsent { _ = try index(of: cluster, in: manifest) }
+    manifest.members.removeAll { $0.cluster == cluster }
     return try plan(manifest, snapshot)
   }
 

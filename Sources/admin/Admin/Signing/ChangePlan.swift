@@ -35,10 +35,12 @@ public struct ChangePlan: Hashable, Sendable {
     }
   }
 
+  /// Deletes a slice. With `ignoresAbsent`, the plan for a slice that does not exist is empty.
   public init(
-    deleting name: String, from snapshot: RegisterSnapshot, force: Bool
+    deleting name: String, from snapshot: RegisterSnapshot, force: Bool, ignoresAbsent: Bool = false
   ) throws(AdminError) {
     self.init(bases: [name: snapshot.base(ofSlice: name)])
+    if ignoresAbsent, !snapshot.has(slice: name) { return }
     do throws(ManifestError) {
       slices = [try SlicePlan(deleting: name, from: snapshot.table, force: force)]
     } catch {
@@ -123,5 +125,13 @@ public struct ChangePlan: Hashable, Sendable {
           + "nothing was sent",
         fix: "Run `starling get slice \(slice) -o yaml` again, and repeat your edit there.")
     }
+  }
+}
+
+extension RegisterSnapshot {
+  /// Returns whether a slice exists, or a member of it that a concurrent deletion has left.
+  func has(slice name: String) -> Bool {
+    table.value(SlicePath.slice(name).text) != nil
+      || !table.paths(withPrefix: "slice/\(name)/member/", in: .clusterset).isEmpty
   }
 }

@@ -18,7 +18,7 @@ public struct ClusterRemoval: Hashable, Sendable {
     let table = snapshot.table
     let path = SlicePath.cluster(cluster).text
     floors = Self.end(of: cluster, grants)
-    guard table.value(path) != nil || !floors.isEmpty else {
+    guard Self.exists(cluster, in: snapshot, grants: grants) else {
       throw .usage("cluster \"\(cluster)\" not found", fix: "See `starling get clusters`.")
     }
     let memberships = table.paths(withPrefix: "slice/", in: .clusterset).compactMap { path in
@@ -36,6 +36,12 @@ public struct ClusterRemoval: Hashable, Sendable {
     writes += memberships.map {
       RegisterWrite(path: SlicePath.member(slice: $0, cluster: cluster).text, value: nil)
     }
+  }
+
+  /// Returns whether a cluster has an admission, a peer or a token.
+  static func exists(_ cluster: String, in snapshot: RegisterSnapshot, grants: [APIGrant]) -> Bool {
+    snapshot.table.value(SlicePath.cluster(cluster).text) != nil
+      || !Self.end(of: cluster, grants).isEmpty
   }
 
   /// Ends a cluster's peers and tokens, with all that its peers wrote.

@@ -161,4 +161,21 @@ public enum GrantLookup {
     }
     return byID.isEmpty ? byKey : byID
   }
+
+  /// Returns whether all grants that a person names are void. A name that no grant has ever had gives `false`: a typing
+  /// error must not pass for a revocation.
+  public static func isRevoked(_ typed: String, in grants: [APIGrant]) -> Bool {
+    if let found = try? find(typed, in: grants) { return found.allSatisfy { $0.state == .void } }
+    // A key loses its name with its last grant.
+    var keys: Set<PublicKey> = []
+    for grant in grants {
+      guard let key = grant.subject else { continue }
+      if grant.message.hasPrefix("@\(typed) ") { keys.insert(key) }
+      for case .own(let cluster) in grant.capabilities where typed == "cluster/\(cluster)" {
+        keys.insert(key)
+      }
+    }
+    let held = grants.filter { grant in grant.subject.map { keys.contains($0) } ?? false }
+    return !held.isEmpty && held.allSatisfy { $0.state == .void }
+  }
 }

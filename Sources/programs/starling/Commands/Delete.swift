@@ -45,6 +45,7 @@ struct Delete: AsyncParsableCommand {
   @Flag(help: "Delete even if it is in use.")
   var force = false
 
+  @OptionGroup var absence: AbsenceOption
   @OptionGroup var change: ChangeOptions
   @OptionGroup var common: CommonOptions
 
@@ -65,8 +66,10 @@ struct Delete: AsyncParsableCommand {
     case .slices: try await delete([name], session)
     case .spreads:
       try await SpreadChange(try TypedName.required(name, in: namespace), session).delete(
-        change.request())
-    default: try await session.remove(cluster: name, force: force, change.request())
+        change.request(), ignoresAbsent: absence.ignoreNotFound)
+    default:
+      try await session.remove(
+        cluster: name, force: force, ignoresAbsent: absence.ignoreNotFound, change.request())
     }
   }
 
@@ -76,7 +79,8 @@ struct Delete: AsyncParsableCommand {
     try await session.change(request) { snapshot throws(AdminError) in
       var all = ChangePlan()
       for name in slices {
-        let plan = try ChangePlan(deleting: name, from: snapshot, force: force)
+        let plan = try ChangePlan(
+          deleting: name, from: snapshot, force: force, ignoresAbsent: absence.ignoreNotFound)
         all.slices += plan.slices
         all.bases.merge(plan.bases) { first, _ in first }
       }

@@ -101,6 +101,7 @@ struct Unexport: AsyncParsableCommand {
       """)
 
   @OptionGroup var service: NamespacedArguments
+  @OptionGroup var absence: AbsenceOption
   @OptionGroup var printing: PrintOption
   @OptionGroup var clusters: ContextOptions
 
@@ -109,10 +110,12 @@ struct Unexport: AsyncParsableCommand {
     let contexts = try clusters.contexts(of: session)
     if contexts.isEmpty {
       let export = HostExport(name, session)
-      try await printing.isPrinted ? export.printPresent() : export.takeBack()
+      guard !printing.isPrinted else { return try await export.printPresent() }
+      try await export.takeBack(ignoresAbsent: absence.ignoreNotFound)
     } else {
       let export = ClusterExport(name, contexts: contexts, session)
-      if printing.isPrinted { export.print() } else { try await export.takeBack() }
+      guard !printing.isPrinted else { return export.print() }
+      try await export.takeBack(ignoresAbsent: absence.ignoreNotFound)
     }
   }
 }

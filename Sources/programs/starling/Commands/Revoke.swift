@@ -46,6 +46,7 @@ struct Revoke: AsyncParsableCommand {
       valueName: "file"), completion: .file())
   var out: String?
 
+  @OptionGroup var absence: AbsenceOption
   @OptionGroup var under: UnderOption
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions
@@ -69,6 +70,9 @@ struct Revoke: AsyncParsableCommand {
     let session = try common.session()
     try await session.withPeer { client in
       let state = try await session.signingState(client)
+      if absence.ignoreNotFound, GrantLookup.isRevoked(subject, in: state.grants) {
+        return session.note("\(subject) is void already; nothing was sent")
+      }
       let revocations = try await session.revocations(of: subject, state, client)
       if !output.output.isStructured { session.show(revocations, keeping: choice) }
       let keep = try session.choose(choice, for: revocations)

@@ -119,12 +119,13 @@ struct Slice: AsyncParsableCommand {
     @Argument(
       help: "Name of the cluster.", completion: .names(.clusters), transform: TypedName.cluster)
     var cluster: String
+    @OptionGroup var absence: AbsenceOption
     @OptionGroup var change: ChangeOptions
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
       try await common.session().change(change.request()) { snapshot throws(AdminError) in
-        try SliceWork.leave(slice, cluster, snapshot)
+        try SliceWork.leave(slice, cluster, snapshot, ignoresAbsent: absence.ignoreNotFound)
       }
     }
   }

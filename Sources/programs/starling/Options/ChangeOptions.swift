@@ -34,6 +34,12 @@ struct ChangeOptions: ParsableArguments {
   }
 }
 
+/// The flag of commands that remove something.
+struct AbsenceOption: ParsableArguments {
+  @Flag(help: "Succeed if it is gone already, so that a script can repeat the command.")
+  var ignoreNotFound = false
+}
+
 struct UnderOption: ParsableArguments {
   @Option(
     help: ArgumentHelp(
