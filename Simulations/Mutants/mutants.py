@@ -521,9 +521,9 @@ MUTANTS = [
         "local: readers == .proxy && !far.isEmpty && !MUTANT",
     ),
     (
-        "twins: a plan outlasts a fact that it has read",
+        "twins: a plan outlasts the reachable clusters that it has read",
         "Sources/kubernetes/Operator/Services/ServiceInputs.swift",
-        "with: new) != new {",
-        "with: new) != new, !MUTANT {",
+        "invalidate(Read(Source.reachability, name))",
+        "if !MUTANT { invalidate(Read(Source.reachability, name)) }",
     ),
 ]
