@@ -167,7 +167,7 @@ def test_an_expired_signer_is_revoked_too(hosts, signer, command):
 def test_a_grant_for_a_new_key_ends_the_old_key(signer):
     old = signer.grant()
     signer.sign("4s")
-    second = signer.grant()
+    second = signer.grant("-m", "other")
     assert signer.states() == {old: "valid", second: "valid"}
     signer.new_key()
     new = signer.grant()

@@ -96,9 +96,9 @@ TABLE = [
     Row("delete", STATES, "cluster c --force --yes", MEMBER, again=2, removes=True),
     Row("delete", STATES, "slice green --force --yes", f"slice create {GREEN}", again=1, removes=True),
     Row("delete", STATES, "spread shop/web --yes", f"spread {SPREAD}", again=1, removes=True),
-    Row("revoke", STATES, "ana --keep all --yes", f"grant {GRANT}", again=2, removes=True),
+    Row("revoke", STATES, "ana --yes", f"grant {GRANT}", again=2, removes=True),
     Row("slice leave", STATES, "blue c --yes", MEMBER, again=2, removes=True),
-    Row("token seal", STATES, "{grant} --yes", WITH_J, again=1, removes=True),
+    Row("token seal", STATES, "{grant} --yes", WITH_J, again=1),
     Row("unexport", STATES, "shop/web", f"export {EXPORT}", again=1, removes=True,
         tests=here("test_export_beside_a_stand_in")),
 
@@ -108,10 +108,10 @@ TABLE = [
         f"{BLUE}; sign -f {{longer}} --out {{out}}/signed.yaml", again=1, is_local=True),
     Row("gather", STATES, "--out {out}/support.tar", again=1, is_local=True),
     Row("init", STATES, "--name other --no-passphrase --config {out}/config.yaml",
-        again=1, is_local=True, writes=5),
+        again=1, is_local=True, writes=7),
     Row("key new", STATES, "--out {out}/new.key --no-passphrase", again=1, is_local=True),
     Row("slice create", STATES, GREEN, "delete slice green --force --yes", again=1,
-        tests=here("test_slice_create_sets_the_labels_that_an_interrupted_run_left_out")),
+        tests=here("test_slice_create_names_the_labels_that_an_interrupted_run_left_out")),
 
     Row("replace", STEPS, "{j} --yes", WITH_J),
     Row("rollback", STEPS, "blue --yes", f"{BLUE}; apply -f {{longer}} --yes"),
@@ -171,7 +171,8 @@ class Host:
         return line.format(root=self.admin / root, **self.names).split()
 
     def run(self, line, status=0):
-        starling(*self.words(line), f"--peer=unix://{self.asked.socket}", status=status, environment=self.environment)
+        peer = f"--peer=unix://{self.asked.socket}"
+        return starling(*self.words(line), peer, status=status, environment=self.environment)
 
     def prepare(self, row):
         self.ask_a()
@@ -283,6 +284,101 @@ def test_a_second_run_and_a_run_after_a_kill(host, row):
         host.run("label a zone=signed-by-the-new-root")
 
 
+def row_of(command):
+    return next(row for row in TABLE if row.command == command)
+
+
+def test_init_takes_over_only_its_own_files(host):
+    row = row_of("init")
+    line = f"init {row.arguments}"
+    host.prepare(row)
+    assert host.interrupt(row, 2)
+    host.new_key(host.out / "root.key")
+    assert "not overwritten" in host.run(line, 1) and not (host.out / "genesis").exists()
+
+    host.prepare(row)
+    assert host.interrupt(row, row.writes)
+    next_key, offline = host.out / "root-2.key", host.out / "offline"
+    next_key.rename(offline)
+    assert "no key was made" in host.run(line, 1) and not next_key.exists()
+    offline.rename(next_key)
+    mark = host.out / "init.unfinished"
+    left = mark.read_bytes()
+    host.run(line)
+    # As after a kill behind the last file.
+    mark.write_bytes(left)
+    assert "already exists" in host.run(line.replace("config.yaml", "other.yaml"), 1)
+    assert "already exists" in host.run(line, 1) and not mark.exists()
+
+
+@pytest.mark.full
+def test_a_resumed_init_checks_the_passphrase(host):
+    needs.tracing()
+    host.prepare(row_of("init"))
+    words = host.words("init --name other --config {out}/config.yaml")
+    right, wrong = (host.environment | {"STARLING_PASSPHRASE": text} for text in ("right", "wrong"))
+    assert interruptions.before_file(3, [str(clusters.binaries() / "starling"), *words], right)
+    starling(*words, status=1, environment=wrong)
+    assert not (host.out / "root-2.key").exists()
+    starling(*words, environment=right)
+
+
+def test_a_revoked_grant_is_not_sent_again_and_a_second_one_is_named(host):
+    host.prepare(row_of("revoke"))
+
+    def grant():
+        return json.loads(host.a.cli("grant", *host.words(GRANT), "-o", "json"))["id"]
+    host.run("revoke ana --yes")
+    first = grant()
+    # As if the revocation had gone to another peer.
+    known, = host.admin.glob("*.revoked")
+    known.write_text(f"{known.read_text()}{first}\n")
+    second = grant()
+    assert second != first
+    assert f"also has the valid grant {second[:6]}" in host.run(f"revoke {first} --yes")
+    assert "also has" not in host.run(f"revoke {second} --yes")
+
+    again = "revoke ana --yes --ignore-not-found"
+    assert json.loads(host.a.cli(*again.split(), "-o", "json")) == {"results": []}
+    for option in ("--keep none", "--out {out}/revocation.yaml"):
+        assert "cannot be combined" in host.run(f"{again} {option}", 2)
+
+
+@pytest.mark.parametrize("row", [row for row in TABLE if row.command == "delete"], ids=("cluster", "slice", "spread"))
+def test_a_repeated_deletion_waits_for_the_first(host, row):
+    host.prepare(Row("delete", STATES, before=f"{WITHOUT_C}; {row.before}"))
+    line = f"delete {row.arguments}"
+    host.run(line)
+    report = json.loads(host.a.cli(*host.words(f"{line} --ignore-not-found --wait -o json")))
+    assert report["results"] == [] and report["confirmed"] == report["total"] == 1
+
+
+def test_tokens_are_neither_ignored_nor_ended_in_silence(host):
+    host.prepare(Row("join", STATES, before="new_peer; new_token; join {token}"))
+    used = host.names["token"]
+    host.new_token()
+    tokens = host.out / "tokens"
+    tokens.write_text(f"{used}\n{host.names['token']}\n")
+    invitation = host.a.cli("token", "create", "--cluster", host.joiner.name, "--no-secret").strip()
+    for unused in ("{token}", f"@{tokens}", invitation):
+        host.run(f"join {unused}", 1)
+
+    host.state()
+    host.ask_a()
+    first = json.loads(host.a.cli(*host.words("replace {j} --yes -o json")))["grant"]
+    before = host.state()
+    assert f"ends: the token {first[:6]}" in host.run("replace {j}", 2)
+    assert host.state() == before
+
+
+def test_a_resumed_rotation_fails_with_other_options(host):
+    row = row_of("root rotate")
+    host.prepare(row)
+    assert host.interrupt(row, 1)
+    assert "were not applied: --drop-since" in host.run("root rotate --yes --drop-since 1h", 1)
+    host.run("label a zone=signed-after-the-refusal")
+
+
 def read(context, namespace, name, field="metadata.uid"):
     """Empty if the object does not exist."""
     return installed.kubectl(context, "-n", namespace, "get", name, "--ignore-not-found", f"-ojsonpath={{.{field}}}")
@@ -337,13 +433,14 @@ def test_spread_in_clusters(with_starling, namespace, request):
 
 
 @pytest.mark.slow
-def test_slice_create_sets_the_labels_that_an_interrupted_run_left_out(with_starling, namespace, request):
+def test_slice_create_names_the_labels_that_an_interrupted_run_left_out(with_starling, namespace, request):
     create = ["slice", "create", "green", "-n", namespace, *(f"--context={context}" for context in with_starling)]
     request.addfinalizer(lambda: starling("delete", "slice/green", "--force", "--yes", "--ignore-not-found"))
     starling(*create, "--yes", "--wait", "--wait-timeout=2m")
     installed.kubectl(with_starling[1], "label", "--overwrite", "namespace", namespace, "starling.dev/slice=default")
-    assert "needs a confirmation" in starling(*create, status=2)
-    starling(*create, "--yes")
-    for context in with_starling:
-        assert read(context, namespace, f"namespace/{namespace}", r"metadata.labels.starling\.dev/slice") == "green"
-    assert "exists already" in starling(*create, "--yes", status=1)
+    refusal = starling(*create, "--yes", status=1)
+    assert f"namespace {namespace} starling.dev/slice=green --context {with_starling[1]}" in refusal
+    labels = [read(context, namespace, f"namespace/{namespace}", r"metadata.labels.starling\.dev/slice")
+              for context in with_starling]
+    assert labels == ["green", "default"]
+    assert "exists already" in refusal and refusal.count("kubectl label") == 1

@@ -1,6 +1,7 @@
 package import Admin
 package import Base
 internal import Installer
+internal import InstallerIO
 internal import Kubernetes
 internal import Planning
 internal import Replication
@@ -55,19 +56,15 @@ package struct SliceCreation: Sendable {
       // It must not leave before its cluster serves the new slice.
       (request.needsConfirmation, request.wait) = (true, request.wait ?? .seconds(30))
     }
-    // A run that was interrupted has made the slice, and has not set all labels.
-    var isResumed = false
-    if labelled.contains(where: { $0.namespace.labels[SliceLabel.key] != name }) {
-      isResumed = try await exists(with: members)
-    }
-    if isResumed, !moving.isEmpty {
-      try session.confirm("Move these namespaces?", isConfirmed: request.isConfirmed)
+    var labelCommands: [String] = []
+    for (site, namespace) in labelled where namespace.labels[SliceLabel.key] != name {
+      let flag = site.client.context.isEmpty ? "" : " --context \(site.client.context)"
+      labelCommands.append(NamespaceLabels.command(namespace.name, in: name) + flag)
     }
     var late: AdminError?
     do {
       try await session.change(request) { snapshot throws(AdminError) in
-        guard isResumed else { return try plan(members, snapshot) }
-        return try SliceWork.plan(try SliceWork.manifest(name, snapshot), snapshot)
+        try plan(members, snapshot, labelCommands: labelCommands)
       }
     } catch let error as AdminError where error.status == .timedOut {
       // The slice exists, so the namespaces that leave no other slice get their labels.
@@ -92,8 +89,7 @@ package struct SliceCreation: Sendable {
   }
 
   /// Returns whether the slice exists with the members, the namespaces and the range of this command.
-  private func exists(with members: [String]) async throws -> Bool {
-    let snapshot = try await session.withPeer { try await session.signingState($0).snapshot }
+  private func exists(with members: [String], in snapshot: RegisterSnapshot) -> Bool {
     guard let present = try? SliceWork.manifest(name, snapshot) else { return false }
     if let cidr, present.network.cidr != cidr { return false }
     let wanted = Set(namespaces)
@@ -101,15 +97,18 @@ package struct SliceCreation: Sendable {
       && present.members.allSatisfy { Set($0.namespaces) == wanted }
   }
 
-  private func plan(_ members: [String], _ snapshot: RegisterSnapshot) throws(AdminError)
-    -> ChangePlan
-  {
+  private func plan(
+    _ members: [String], _ snapshot: RegisterSnapshot, labelCommands: [String]
+  ) throws(AdminError) -> ChangePlan {
     guard snapshot.table.value(SlicePath.slice(name).text) == nil else {
-      throw AdminError(
-        .failed, "slice \(name) exists already; nothing was sent",
-        fix:
-          "Change it with `starling edit slice \(name)`, or add a cluster with `starling slice join`."
-      )
+      var fix: TerminalText =
+        "Change it with `starling edit slice \(name)`, or add a cluster with `starling slice join`."
+      // Only the user knows whether a label was left out, or was changed on purpose.
+      if !labelCommands.isEmpty, exists(with: members, in: snapshot) {
+        fix += "\nIf an earlier run was interrupted, set its labels once the slice is in force:"
+        for command in labelCommands { fix += "\n  \(command)" }
+      }
+      throw AdminError(.failed, "slice \(name) exists already; nothing was sent", fix: fix)
     }
     let made = try manifest(of: members, snapshot)
     if namespaces.isEmpty,

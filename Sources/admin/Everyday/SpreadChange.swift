@@ -58,7 +58,9 @@ package struct SpreadChange: Sendable {
   package func delete(_ request: ChangeRequest, ignoresAbsent: Bool) async throws {
     try await session.change(request) { snapshot throws(AdminError) in
       guard let name = try holder(in: snapshot) else {
-        if ignoresAbsent { return ChangePlan() }
+        if ignoresAbsent {
+          return ChangePlan(gone: snapshot.slicePaths(endingIn: "/spread/\(deployment)"))
+        }
         throw AdminError(
           .failed, "spread \(deployment) not found", fix: "See `starling get spreads`.")
       }

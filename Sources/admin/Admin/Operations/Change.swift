@@ -70,7 +70,7 @@ extension AdminSession {
       guard !shown.isEmpty else {
         try await prepare?()
         try await Delivery(self).flush(state.outbox, to: client)
-        return try await followEarlier(shown, request, client)
+        return try await followEarlier(shown, state, request, client)
       }
       let asked = try confirm(
         "Sign and send this?", isConfirmed: request.isConfirmed,
@@ -100,8 +100,11 @@ extension AdminSession {
       try await prepare?()
       let delivery = Delivery(
         self, wait: request.wait, showsProgress: !request.format.isStructured)
-      let done = try await delivery.send(
+      var done = try await delivery.send(
         changesets, outbox: state.outbox, to: client, plan: current)
+      if let wait = request.wait, !current.gone.isEmpty {
+        try await delivery.follow(state.changesets(of: current.gone), for: wait, client, &done)
+      }
       try report(done, request)
       await sealUsedTokens(state, client)
       try done.checkArrival()
@@ -132,13 +135,14 @@ extension AdminSession {
   /// Reports a plan without changes. With `--wait` it first waits for the last change of each slice: a repeated command
   /// must not succeed while the first one's change is not in force.
   private func followEarlier(
-    _ plan: ChangePlan, _ request: ChangeRequest, _ client: PeerClient
+    _ plan: ChangePlan, _ state: SigningState, _ request: ChangeRequest, _ client: PeerClient
   ) async throws {
     var done = DeliveryReport(plan: plan)
     if let wait = request.wait, request.destination == .peer {
       let names = Set(plan.slices.map(\.slice))
       let slices = try await client.get("/v1/slices", as: [APISlice].self)
-      let last = Set(slices.filter { names.contains($0.name) }.compactMap(\.changeset))
+      var last = Set(slices.filter { names.contains($0.name) }.compactMap(\.changeset))
+      last.formUnion(state.changesets(of: plan.gone))
       try await Delivery(self, wait: wait, showsProgress: !request.format.isStructured)
         .follow(last.sorted(), for: wait, client, &done)
     }
@@ -180,7 +184,7 @@ extension AdminSession {
     }
   }
 
-  private func report(_ done: DeliveryReport, _ request: ChangeRequest) throws(AdminError) {
+  func report(_ done: DeliveryReport, _ request: ChangeRequest) throws(AdminError) {
     if request.format.isStructured {
       let document = try request.format.text(done)
       print("\(lines: document)")

@@ -72,14 +72,34 @@ extension AdminSession {
   public func makeClusterSet(_ request: ClusterSetRequest) throws(AdminError) -> ClusterSetReport {
     let folder = request.folder ?? context.folder
     let genesisFile = "\(folder)/genesis"
-    // This file says that the folder's keys and genesis are from an interrupted run, and not in use.
-    let mark = "\(folder)/init.unfinished"
-    let isResumed = Files.exists(mark)
-    guard context.genesis == nil, isResumed || !Files.exists(genesisFile) else {
-      throw AdminError(
-        .failed,
-        "\(context.genesis == nil ? genesisFile : context.path): a ClusterSet already exists",
-        fix: "Create another one with its own context: --config FILE --out FOLDER.")
+    let mark = UnfinishedInit(in: folder, contextFile: Self.absolute(context.path))
+    let exists = AdminError(
+      .failed,
+      "\(context.genesis == nil ? genesisFile : context.path): a ClusterSet already exists",
+      fix: "Create another one with its own context: --config FILE --out FOLDER.")
+    guard context.genesis == nil else {
+      mark.remove()
+      throw exists
+    }
+    var left: Genesis?
+    if Files.exists(genesisFile) {
+      guard let found = try? ClusterSetMaker.read(genesisFile), mark.has(found.id.hex) else {
+        throw exists
+      }
+      left = found
+    }
+    let hasGenesis = left != nil
+    func ownKey(at path: String) throws(AdminError) -> PublicKey {
+      if let key = try resumedKey(at: path, mark, isEncrypted: request.isEncrypted) { return key }
+      try TextFile.checkIsNew(path)
+      guard !hasGenesis else {
+        throw AdminError(
+          .failed, "\(path): key not found, and \(genesisFile) exists already; no key was made",
+          fix: "Bring the key's file back, and repeat the interrupted command.")
+      }
+      let key = SigningKey()
+      try mark.add(key.publicKey.hex)
+      return try store(key, at: path, isEncrypted: request.isEncrypted).key
     }
     func make(_ key: PublicKey, _ next: PublicKey) throws(AdminError) -> (Genesis, RootKeys) {
       let root = try ClusterSetMaker.rootKeys(
@@ -94,55 +114,75 @@ extension AdminSession {
     // Everything is checked before a key is made.
     _ = try make(SigningKey().publicKey, SigningKey().publicKey)
     try TextFile.makeDirectory(folder)
-    let ownKeyFile = "\(folder)/root.key"
-    if !isResumed {
-      if options.key == nil { try TextFile.checkIsNew(ownKeyFile) }
-      try TextFile.write([], to: mark)
-    }
     let keyFile: String
     let key: PublicKey
     if let given = options.key {
       (keyFile, key) = (expanded(given), try showKey(given).key)
-    } else if let left = try? showKey(ownKeyFile), left.isEncrypted == request.isEncrypted {
-      note("continuing an interrupted run, with its key \(ownKeyFile)")
-      (keyFile, key) = (left.file, left.key)
     } else {
-      let made = try makeKey(at: ownKeyFile, isEncrypted: request.isEncrypted)
-      (keyFile, key) = (made.file, made.key)
+      keyFile = "\(folder)/root.key"
+      key = try ownKey(at: keyFile)
     }
     let nextKeyFile = request.nextKey ?? "\(folder)/root-2.key"
-    let nextKey = try existingOrNewKey(nextKeyFile, isEncrypted: request.isEncrypted)
-    let (fresh, nextRoot) = try make(key, nextKey)
-    let genesis: Genesis
-    if let left = try? ClusterSetMaker.read(genesisFile), left.name == fresh.name,
-      left.zones == fresh.zones, left.root == fresh.root, left.nextRoot == fresh.nextRoot
-    {
-      genesis = left
+    let nextKey: PublicKey
+    if !KeyName.isPath(nextKeyFile) || nextKeyFile.hasSuffix(".pub") {
+      nextKey = try existingOrNewKey(nextKeyFile)
+    } else if Files.exists(nextKeyFile) {
+      // The user may have made this key beforehand.
+      let found = try showKey(nextKeyFile).key
+      if mark.has(found.hex) { _ = try ownKey(at: nextKeyFile) }
+      nextKey = found
     } else {
-      try TextFile.checkIsNew(genesisFile)
-      try NextRootKey.write(nextRoot, besides: nextKeyFile)
-      try TextFile.write(fresh.bytes, to: genesisFile)
-      genesis = fresh
+      nextKey = try ownKey(at: nextKeyFile)
     }
+    let (fresh, nextRoot) = try make(key, nextKey)
+    if let left {
+      guard left.name == fresh.name, left.zones == fresh.zones, left.root == fresh.root,
+        left.nextRoot == fresh.nextRoot
+      else { throw exists }
+    } else {
+      try NextRootKey.write(nextRoot, besides: nextKeyFile)
+      try mark.add(fresh.id.hex)
+      try TextFile.write(fresh.bytes, to: genesisFile)
+    }
+    let genesis = left ?? fresh
     var context = context
     context.clusterSet = genesis.name
     context.genesis = Self.absolute(genesisFile)
     context.key = Self.absolute(key: keyFile)
     context.peer = try namedByFlag()?.description ?? context.peer
     try context.save()
-    try? Files.remove(mark)
+    mark.remove()
     return ClusterSetReport(
       id: genesis.id, name: genesis.name, rootKeys: genesis.root.keys,
       rootThreshold: genesis.root.threshold, keyFile: keyFile, nextKeyFile: nextKeyFile,
       genesisFile: genesisFile, contextFile: context.path)
   }
 
+  /// Returns the key that an interrupted run has written to a file; `nil` for any other file.
+  ///
+  /// - Throws: `AdminError` if the passphrase does not unlock the key.
+  private func resumedKey(
+    at path: String, _ mark: UnfinishedInit, isEncrypted: Bool
+  ) throws(AdminError) -> PublicKey? {
+    guard Files.exists(path), let found = try? showKey(path), mark.has(found.key.hex),
+      found.isEncrypted == isEncrypted
+    else { return nil }
+    note("continuing an interrupted run, with its key \(path)")
+    if isEncrypted { _ = try unlock(found.file) }
+    return found.key
+  }
+
   public func makeKey(at path: String, isEncrypted: Bool) throws(AdminError) -> KeyReport {
+    try store(SigningKey(), at: path, isEncrypted: isEncrypted)
+  }
+
+  private func store(
+    _ key: SigningKey, at path: String, isEncrypted: Bool
+  ) throws(AdminError) -> KeyReport {
     if Files.exists(path) {
       throw AdminError(.failed, "\(path): the file exists already; it is not overwritten")
     }
     let passphrase = isEncrypted ? try self.passphrase.new(for: path) : nil
-    let key = SigningKey()
     do throws(KeyFileError) {
       try KeyFile.write(key, to: path, passphrase: passphrase)
     } catch {

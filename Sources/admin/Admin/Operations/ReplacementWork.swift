@@ -8,7 +8,7 @@ internal import Wire
 extension AdminSession {
   /// Ends a cluster's peers and makes a token for the new one, in one signed change.
   ///
-  /// - Parameter isConfirmed: even if one of them answers now.
+  /// - Parameter isConfirmed: even if one of them answers now, or the token of an earlier run is still open.
   public func replacePeers(
     _ request: TokenRequest, isConfirmed: Bool
   ) async throws -> MadeToken {
@@ -16,7 +16,9 @@ extension AdminSession {
     return try await withPeer(at: try await peer(outside: request.cluster)) { client in
       let members = try await client.get("/v1/members", as: [APIMember].self)
       let old = members.filter { $0.cluster == request.cluster }
-      if old.isEmpty, try await !awaitsReplacement(request.cluster, client) {
+      var tokens: [APIGrant] = []
+      if old.isEmpty { tokens = try await tokensOfEarlierRun(request.cluster, client) }
+      if old.isEmpty, tokens.isEmpty {
         throw AdminError.usage(
           "the cluster \(request.cluster) has no peers",
           fix: "To add it: starling token create --cluster \(request.cluster)")
@@ -31,6 +33,14 @@ extension AdminSession {
       for peer in old {
         let addresses = peer.addresses.joined(separator: ", ")
         note("ends: \(peer.key.fingerprint), \(peer.state.rawValue), \(addresses)")
+      }
+      for token in tokens {
+        note("ends: the token \(token.id.short), made \(Age.text(token.at, now: now)) ago")
+      }
+      if !tokens.isEmpty {
+        try confirm(
+          "\(request.cluster) has a token from an earlier replacement. End its tokens?",
+          isConfirmed: isConfirmed)
       }
       let present: [APIMember.State] = [.alive, .degraded, .suspect]
       if old.contains(where: { present.contains($0.state) }) {
@@ -53,12 +63,15 @@ extension AdminSession {
     }
   }
 
-  /// Returns whether an earlier run has ended a cluster's peers, and no peer has used its token. That token may be lost.
-  private func awaitsReplacement(_ cluster: String, _ client: PeerClient) async throws -> Bool {
+  /// Returns a cluster's open tokens if one is from an earlier run and unused, and else none. That token may be lost.
+  private func tokensOfEarlierRun(
+    _ cluster: String, _ client: PeerClient
+  ) async throws -> [APIGrant] {
     let grants = try await client.get("/v1/grants", as: APIGrants.self).grants
-    let hadPeers = grants.contains { $0.state == .void && $0.capabilities.contains(.own(cluster)) }
-    return hadPeers
-      && Enrolments.open(in: grants).contains { $0.cluster == cluster && $0.all.isEmpty }
+    let tokens = Enrolments.open(in: grants).filter { $0.cluster == cluster }
+    let prefix = MadeToken.replacementPrefix(cluster)
+    let isAwaited = tokens.contains { $0.all.isEmpty && $0.token.message.hasPrefix(prefix) }
+    return isAwaited ? tokens.map(\.token) : []
   }
 
   /// The usual peer may be the one that is replaced. Unless a flag names it, another remembered one then stands in.

@@ -2,6 +2,7 @@ internal import API
 internal import Base
 internal import Identity
 public import Replication
+internal import Slices
 
 extension AdminSession {
   /// The grants that a key or an ID names, with what lives under them; void ones are left out.
@@ -48,18 +49,26 @@ extension AdminSession {
     }
   }
 
-  /// Warns of expired grants that stay with the keys of these revocations. That happens if a grant's ID was named.
-  public func warnOfExpiredGrants(besides revocations: [Revocation], _ state: SigningState) {
+  /// Warns of valid and expired grants that stay with the keys of these revocations. That happens if a grant's ID was named.
+  public func warnOfOtherGrants(besides revocations: [Revocation], _ state: SigningState) {
     let ended = revocations.filter { !$0.isToken }.map(\.detail.grant)
     for grant in state.grants
-    where grant.state == .expired && grant.tokenCluster == nil
+    where grant.isUnrevoked && grant.tokenCluster == nil
       && ended.contains(where: { $0.subject == grant.subject })
       && !ended.contains(where: { $0.id == grant.id })
     {
       note(
-        "warning: the key also has the expired grant \(grant.id.short), which is not revoked. "
+        "warning: the key also has the \(grant.state.rawValue) grant \(grant.id.short), which is not revoked. "
           + "Run: starling revoke \(grant.id.short)")
     }
+  }
+
+  /// Reports that a revocation has nothing to do.
+  public func reportRevoked(_ subject: String, _ format: OutputFormat) throws(AdminError) {
+    note("\(subject) is void already; nothing was sent")
+    guard format.isStructured else { return }
+    let document = try format.text(DeliveryReport())
+    print("\(lines: document)")
   }
 
   /// Returns `choice`, or else asks at the terminal which changes to keep.
@@ -116,8 +125,11 @@ extension AdminSession {
     guard let grant = changeset.grant, changeset.writes.isEmpty, changeset.floors.isEmpty else {
       return changeset
     }
+    let revoked = KnownRevocations(context, of: state.clusterSet)
     for known in state.grants where known.state == .valid && known.subject == grant.subject {
       guard known.under == changeset.under, known.message == changeset.message else { continue }
+      // This peer may not have the revocation yet.
+      if revoked.ends([state.clusterSet] + state.chain(of: known.id)) { continue }
       let earlier = try await client.changeset(known.id).0
       guard earlier.grant == grant else { continue }
       note("the key has this grant already")
@@ -133,7 +145,8 @@ extension AdminSession {
     try await withPeer { client in
       let state = try await signingState(client)
       if ignoresAbsent, !ClusterRemoval.exists(cluster, in: state.snapshot, grants: state.grants) {
-        return note("cluster \(cluster) not found; nothing was sent")
+        note("cluster \(cluster) not found; nothing was sent")
+        return try await followRemoval(of: cluster, state, request, client)
       }
       let removal = try ClusterRemoval(
         cluster, from: state.snapshot, grants: state.grants, force: force)
@@ -168,5 +181,21 @@ extension AdminSession {
       await sealUsedTokens(state, client, ended: changeset.floors)
       try report.checkArrival()
     }
+  }
+
+  /// Reports a cluster that is gone already. With `--wait` it first waits for the change that removed it.
+  private func followRemoval(
+    of cluster: String, _ state: SigningState, _ request: ChangeRequest, _ client: PeerClient
+  ) async throws {
+    var done = DeliveryReport()
+    if let wait = request.wait {
+      let removals = state.changesets(of: [SlicePath.cluster(cluster).text])
+      try await Delivery(self, wait: wait, showsProgress: !request.format.isStructured)
+        .follow(removals, for: wait, client, &done)
+    }
+    // The last cluster leaves none to wait for.
+    if done.total == 0 { done = DeliveryReport() }
+    try report(done, request)
+    try done.checkArrival()
   }
 }

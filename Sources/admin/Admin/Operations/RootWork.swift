@@ -21,6 +21,8 @@ public struct RootRotationRequest: Sendable {
   public var dropped: [String]
   /// Drops changesets dated later, too.
   public var droppedSince: APITime?
+  /// The age that `droppedSince` was computed from. Unlike that time, it is the same in a repeated command.
+  public var droppedAgeMilliseconds: UInt64?
   public var message: String
   /// The file for the other holders' signatures; `nil`: the change is sent.
   public var out: String?
@@ -31,7 +33,8 @@ public struct RootRotationRequest: Sendable {
   public init(
     newKey: String? = nil, otherKeys: [PublicKey] = [], nextKey: String? = nil,
     otherNextKeys: [PublicKey] = [], threshold: Int? = nil, dropped: [String] = [],
-    droppedSince: APITime? = nil, message: String = "", out: String? = nil, wait: Duration? = nil,
+    droppedSince: APITime? = nil, droppedAgeMilliseconds: UInt64? = nil, message: String = "",
+    out: String? = nil, wait: Duration? = nil,
     format: OutputFormat = .table, isConfirmed: Bool = false
   ) {
     self.newKey = newKey
@@ -41,12 +44,32 @@ public struct RootRotationRequest: Sendable {
     self.threshold = threshold
     self.dropped = dropped
     self.droppedSince = droppedSince
+    self.droppedAgeMilliseconds = droppedAgeMilliseconds
     self.message = message
     self.out = out
     self.wait = wait
     self.format = format
     self.isConfirmed = isConfirmed
   }
+
+  /// The values of the options that shape the change, keyed by option. Those that were not given are empty.
+  fileprivate var arguments: [String: String] {
+    var all: [String: String] = [:]
+    all["--root-key"] = otherKeys.map(\.hex).sorted().joined(separator: " ")
+    all["--next-key"] = nextKey ?? ""
+    all["--next-root-key"] = otherNextKeys.map(\.hex).sorted().joined(separator: " ")
+    all["--threshold"] = threshold?.description ?? ""
+    all["--drop"] = dropped.sorted().joined(separator: " ")
+    all["--drop-since"] = droppedAgeMilliseconds?.description ?? ""
+    all["--out"] = out ?? ""
+    return all
+  }
+}
+
+/// The record of a rotation that was sent, until the context has the new key.
+private struct UnfinishedRotation: Codable, Sendable {
+  var report: RootRotationReport
+  var arguments: [String: String]
 }
 
 /// A new root version, as `-o json` shows it. Field names are stable.
@@ -76,9 +99,21 @@ public struct RootRotationReport: Codable, Hashable, Sendable {
 extension AdminSession {
   /// Replaces the root keys: the present ones and those that they name as their successors sign.
   public func rotateRoot(_ request: RootRotationRequest) async throws {
-    if let report = try await interruptedRotation(request) {
+    if let earlier = try await interruptedRotation(request) {
       note("continuing an interrupted run, which has replaced the root keys")
-      return try await conclude(report, at: try peerAddress(), request)
+      let report = earlier.report
+      let other = request.arguments.filter { earlier.arguments[$0.key] != $0.value }.keys.sorted()
+      if other.isEmpty { return try await conclude(report, at: try peerAddress(), request) }
+      let keyFile = try adopt(report.keyFile, version: report.version)
+      try? Files.remove(rotationMark)
+      note(NextRootKey.advice(report.nextKeyFile, holders: report.rootKeys.count))
+      let names = other.joined(separator: ", ")
+      throw AdminError(
+        .failed,
+        "the earlier rotation is in effect; these options differ from it and were not applied: \(names)",
+        fix:
+          "The context now signs with \(keyFile), of version \(report.version). Running this command again replaces the root once more."
+      )
     }
     try await withPeer { client in
       // What was signed offline belongs to the present version.
@@ -230,23 +265,25 @@ extension AdminSession {
     for changeset in changesets.dropLast() {
       _ = try await Delivery(self, wait: .seconds(10)).send([changeset], to: client)
     }
-    if let record = try? JSONEncoder().encode(report) {
+    let unfinished = UnfinishedRotation(report: report, arguments: request.arguments)
+    if let record = try? JSONEncoder().encode(unfinished) {
       try? TextFile.write([UInt8](record), to: rotationMark, replacing: true)
     }
     report.results = try await Delivery(self).send([change], to: client).results
     try await conclude(report, at: client.address, request)
   }
 
-  /// The file with the report of a rotation. It exists from before the change is sent until the context has the new key.
+  /// The file with the record of a rotation. It exists from before the change is sent until the context has the new key.
   private var rotationMark: String { "\(context.folder)/rotation.unfinished" }
 
-  /// Returns the report of a rotation that is in effect while the context still has the former key.
+  /// Returns the record of a rotation that is in effect while the context still has the former key.
   private func interruptedRotation(_ request: RootRotationRequest) async throws
-    -> RootRotationReport?
+    -> UnfinishedRotation?
   {
     guard let bytes = try? TextFile.readBytes(rotationMark),
-      var report = try? JSONDecoder().decode(RootRotationReport.self, from: Data(bytes))
+      let record = try? JSONDecoder().decode(UnfinishedRotation.self, from: Data(bytes))
     else { return nil }
+    var report = record.report
     let own = try showKey(nil).key
     report.keyFile = request.newKey ?? report.keyFile
     guard !report.rootKeys.contains(own), let new = try? showKey(report.keyFile).key,
@@ -262,7 +299,8 @@ extension AdminSession {
       return nil
     }
     let id = report.id
-    return grants.contains { $0.id == id && $0.state == .valid } ? report : nil
+    guard grants.contains(where: { $0.id == id && $0.state == .valid }) else { return nil }
+    return UnfinishedRotation(report: report, arguments: record.arguments)
   }
 
   /// After a rotation, the peer no longer answers requests that the former key signs.

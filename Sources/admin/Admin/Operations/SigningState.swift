@@ -60,6 +60,13 @@ public struct SigningState: Sendable {
       nowMilliseconds: now.milliseconds)
   }
 
+  /// Returns the changesets that last wrote or deleted these registers, ascending.
+  func changesets(of paths: Set<String>) -> [Digest] {
+    let found = registers.filter { paths.contains($0.path) }
+    let ids: [Digest] = found.compactMap { $0.values.first?.changeset }
+    return Set(ids).sorted()
+  }
+
   /// IDs of the changesets from the root's first grant down to `grant`, it included; the genesis is none.
   public func chain(of grant: Digest) -> [Digest] {
     var out: [Digest] = []

@@ -88,11 +88,14 @@ public enum SliceWork {
   public static func leave(
     _ slice: String, _ cluster: String, _ snapshot: RegisterSnapshot, ignoresAbsent: Bool = false
   ) throws(AdminError) -> ChangePlan {
-    if ignoresAbsent, !snapshot.has(slice: slice) { return ChangePlan() }
+    let member = SlicePath.member(slice: slice, cluster: cluster).text
+    if ignoresAbsent, !snapshot.has(slice: slice) { return ChangePlan(gone: [member]) }
     var manifest = try manifest(slice, snapshot)
     if !ignoresAbsent { _ = try index(of: cluster, in: manifest) }
     manifest.members.removeAll { $0.cluster == cluster }
-    return try plan(manifest, snapshot)
+    var made = try plan(manifest, snapshot)
+    if snapshot.table.value(member) == nil { made.gone = [member] }
+    return made
   }
 
   /// Gives a member a free block as a further one.

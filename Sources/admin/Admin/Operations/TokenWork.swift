@@ -272,19 +272,40 @@ extension AdminSession {
     return answer
   }
 
-  /// Returns the answer for a peer that has joined with this token already; `nil` for any other peer.
+  /// Returns the answer for a peer that has joined with this token already; `nil` for any other peer, and for several
+  /// tokens, because a peer does not show whether it has taken the further ones.
   private func earlierJoin(with text: String, _ client: PeerClient) async -> APIJoinAnswer? {
-    guard let token = try? JoinToken(String(text.prefix { $0 != "\n" }), crypto: .sodium),
+    guard !text.utf8.contains(0x0a), let token = try? JoinToken(text, crypto: .sodium),
       let status = try? await client.get("/v1/status", as: APIStatus.self),
       let clusterSet = status.clusterSet, clusterSet.id == token.genesis.id,
       status.phase == .joined, status.cluster == token.cluster,
       let trust = try? await client.get("/v1/grants", as: APIGrants.self)
     else { return nil }
-    let isUsed = trust.grants.contains { $0.subject == status.key && $0.under == token.grant }
-    guard isUsed || token.kind == .invitation else { return nil }
+    guard await isAdmitted(status.key, with: token, trust.grants, client) else { return nil }
     return APIJoinAnswer(
       clusterSet: clusterSet, cluster: status.cluster, node: status.node, key: status.key,
       phase: status.phase)
+  }
+
+  /// Returns whether a peer's key has its grant from this token.
+  private func isAdmitted(
+    _ key: PublicKey, with token: JoinToken, _ grants: [APIGrant], _ client: PeerClient
+  ) async -> Bool {
+    for grant in grants where grant.subject == key && grant.state == .valid {
+      guard grant.capabilities.contains(.own(token.cluster)), let under = grant.under else {
+        continue
+      }
+      if token.kind != .invitation {
+        if under == token.grant { return true }
+      } else if token.reservedKey.isEmpty {
+        // All invitations without a secret are alike: an admin admits the peer by its key.
+        if !grants.contains(where: { $0.id == under && $0.tokenCluster != nil }) { return true }
+      } else if let reserved = SigningKey(seed: token.reservedKey)?.publicKey {
+        let above = try? await client.changeset(under).0
+        if above?.grant?.joinKey == reserved { return true }
+      }
+    }
+    return false
   }
 
   /// A peer of release 0.1.0 asks for a new token, which it would refuse too.

@@ -10,8 +10,11 @@ public struct ChangePlan: Hashable, Sendable {
   public var bases: [String: Digest]
   /// The services whose traffic it can end, once `PeerClient.assess` has looked.
   public var trafficLoss: [TrafficLossReport] = []
+  /// The paths of registers that it would delete, but that are gone already. `--wait` follows their deletions.
+  public var gone: Set<String> = []
 
-  public init(slices: [SlicePlan] = [], bases: [String: Digest] = [:]) {
+  public init(slices: [SlicePlan] = [], bases: [String: Digest] = [:], gone: Set<String> = []) {
+    self.gone = gone
     self.slices = slices
     self.bases = bases
   }
@@ -40,7 +43,10 @@ public struct ChangePlan: Hashable, Sendable {
     deleting name: String, from snapshot: RegisterSnapshot, force: Bool, ignoresAbsent: Bool = false
   ) throws(AdminError) {
     self.init(bases: [name: snapshot.base(ofSlice: name)])
-    if ignoresAbsent, !snapshot.has(slice: name) { return }
+    if ignoresAbsent, !snapshot.has(slice: name) {
+      gone = [SlicePath.slice(name).text]
+      return
+    }
     do throws(ManifestError) {
       slices = [try SlicePlan(deleting: name, from: snapshot.table, force: force)]
     } catch {

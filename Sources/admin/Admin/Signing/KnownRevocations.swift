@@ -25,6 +25,16 @@ struct KnownRevocations: Sendable {
     }
   }
 
+  /// Returns whether a revocation has ended a grant, or one above it without keeping it.
+  ///
+  /// - Parameter chain: the IDs from the genesis down to the grant, both included.
+  func ends(_ chain: [Digest]) -> Bool {
+    floors.contains { floor in
+      guard let index = chain.firstIndex(of: floor.grant) else { return false }
+      return index + 1 == chain.count || !floor.keep.contains(chain[index + 1])
+    }
+  }
+
   /// Records the grants that a changeset ends. A folder that cannot be written costs nothing but the memory.
   func add(_ changeset: Changeset) {
     let new = Self.floors(of: changeset).map {

@@ -38,6 +38,15 @@ public struct RegisterSnapshot: Sendable {
     contexts[RegisterName(scope: scope, path: path)] ?? VersionVector()
   }
 
+  /// Returns the paths of the slices' registers that end in `suffix`, with those of deleted registers.
+  package func slicePaths(endingIn suffix: String) -> Set<String> {
+    var paths: Set<String> = []
+    for names in sliceRegisters.values {
+      for name in names where name.path.hasSuffix(suffix) { paths.insert(name.path) }
+    }
+    return paths
+  }
+
   /// Adds a changeset that was signed here and has not reached the peer yet, so that the next one
   /// follows it instead of making its dots again.
   public mutating func include(_ changeset: Changeset) {

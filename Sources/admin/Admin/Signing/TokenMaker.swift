@@ -85,6 +85,9 @@ public struct MadeToken: Sendable {
   /// The time at which the token expires; `nil` for an invitation.
   public var notAfter: APITime?
 
+  /// Returns the start of the message of a token that ends a cluster's peers.
+  static func replacementPrefix(_ cluster: String) -> String { "replace the peers of \(cluster): " }
+
   /// Makes a join token or an invitation.
   ///
   /// - Parameters:
@@ -133,7 +136,7 @@ public struct MadeToken: Sendable {
         subject: sponsor, capabilities: [.enrol(request.cluster)], notAfterMilliseconds: end,
         joinKey: key.publicKey),
       floors: floors,
-      message: (floors.isEmpty ? "" : "replace the peers of \(request.cluster): ")
+      message: (floors.isEmpty ? "" : Self.replacementPrefix(request.cluster))
         + "join token for cluster \(request.cluster)", after: snapshot)
     self.changeset = changeset
     notAfter = APITime(milliseconds: end)

@@ -82,6 +82,7 @@ struct Delete: AsyncParsableCommand {
         let plan = try ChangePlan(
           deleting: name, from: snapshot, force: force, ignoresAbsent: absence.ignoreNotFound)
         all.slices += plan.slices
+        all.gone.formUnion(plan.gone)
         all.bases.merge(plan.bases) { first, _ in first }
       }
       return all

@@ -28,7 +28,9 @@ struct Replace: AsyncParsableCommand {
   @OptionGroup var token: TokenOptions
 
   @Flag(
-    name: [.customShort("y"), .long], help: "Do not ask if a peer of the cluster is still alive.")
+    name: [.customShort("y"), .long],
+    help: "Do not ask if a peer of the cluster is still alive, or an earlier run's token is unused."
+  )
   var yes = false
 
   @OptionGroup var common: CommonOptions

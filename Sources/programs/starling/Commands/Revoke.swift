@@ -55,6 +55,15 @@ struct Revoke: AsyncParsableCommand {
     guard keep.count <= 1 || !keep.contains(where: { $0 == "all" || $0 == "none" }) else {
       throw ValidationError("--keep all and --keep none cannot be combined with other values.")
     }
+    guard !absence.ignoreNotFound || keep.isEmpty else {
+      throw ValidationError(
+        "--ignore-not-found cannot be combined with --keep: an earlier revocation may have kept other changes."
+      )
+    }
+    guard !absence.ignoreNotFound || out == nil else {
+      throw ValidationError(
+        "--ignore-not-found cannot be combined with --out: there may be no change to write.")
+    }
   }
 
   private var choice: KeepChoice? {
@@ -71,7 +80,7 @@ struct Revoke: AsyncParsableCommand {
     try await session.withPeer { client in
       let state = try await session.signingState(client)
       if absence.ignoreNotFound, GrantLookup.isRevoked(subject, in: state.grants) {
-        return session.note("\(subject) is void already; nothing was sent")
+        return try session.reportRevoked(subject, output.output)
       }
       let revocations = try await session.revocations(of: subject, state, client)
       if !output.output.isStructured { session.show(revocations, keeping: choice) }
@@ -82,7 +91,7 @@ struct Revoke: AsyncParsableCommand {
         under: under.under?.digest, message: message.isEmpty ? "revoke \(subject)" : message)
       try await session.finish(
         changeset, under, state, to: out, client, output.output, how: "starling revoke ...")
-      session.warnOfExpiredGrants(besides: revocations, state)
+      session.warnOfOtherGrants(besides: revocations, state)
     }
   }
 }

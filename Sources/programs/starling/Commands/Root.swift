@@ -106,7 +106,8 @@ struct Root: AsyncParsableCommand {
         RootRotationRequest(
           newKey: newKey, otherKeys: rootKey.map(\.key), nextKey: nextKey,
           otherNextKeys: nextRootKey.map(\.key), threshold: threshold, dropped: drop,
-          droppedSince: since, message: message, out: out,
+          droppedSince: since, droppedAgeMilliseconds: dropSince?.milliseconds, message: message,
+          out: out,
           wait: wait ? waitTimeout.duration : nil, format: output.output, isConfirmed: yes))
     }
   }

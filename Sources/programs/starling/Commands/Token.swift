@@ -122,7 +122,6 @@ struct Token: AsyncParsableCommand {
     @Flag(name: [.customShort("y"), .long], help: "Skip the confirmation prompt.")
     var yes = false
 
-    @OptionGroup var absence: AbsenceOption
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
@@ -137,12 +136,6 @@ struct Token: AsyncParsableCommand {
       try await session.withPeer { client in
         guard let grant else {
           return try await session.sealAllTokens(isConfirmed: yes, client)
-        }
-        if absence.ignoreNotFound {
-          let state = try await session.signingState(client)
-          if GrantLookup.isRevoked(grant, in: state.grants) {
-            return session.note("the token \(grant) is void already; nothing was sent")
-          }
         }
         let enrolments = try await session.enrolments(under: grant, client)
         try await session.seal(enrolments, keeping: keep, isConfirmed: yes, client)
