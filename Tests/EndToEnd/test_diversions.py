@@ -24,7 +24,7 @@ class Case(NodeCase):
     def at(self, address, port=80):
         return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
-    def divert(self, side, **fields):
+    def divert(self, side, outsiders=(), **fields):
         """Returns when the agent has the new rules."""
         node = side.nodes[0]
 
@@ -36,7 +36,7 @@ class Case(NodeCase):
         before = rules()
         self.assertEqual(rules(), before)
         entry = {"clusterIP": self.at(self.cluster_ip, 8000), "transport": "TCP", **fields}
-        node.settings = {"diversions": [entry]} if fields else {}
+        node.settings = {"diversions": [entry], "outsiders": outsiders} if fields else {}
         side.write()
         clusters.eventually(lambda: rules() != before, 60, "the node has other diversions", 0.1)
         return rules()
@@ -78,6 +78,11 @@ class Diversions(Case):
         self.assertAlmostEqual(seen["proxy's"], 240, delta=72)
         self.assertAlmostEqual(seen["b1"], 180, delta=68)
         self.assertAlmostEqual(seen["b2"], 180, delta=68)
+
+        weights = [{"ranges": [f"{family.at('b', last)}/{family.bits}"], "weight": weight}
+                   for last, weight in ((77, 950), (78, 50))]
+        self.divert(a, permille=1000, weights=weights, **lists)
+        self.assertAlmostEqual(self.answers(client, 300)["b1"], 285, delta=23)
 
         self.divert(a, permille=1000, sticky=True, **lists)
         self.assertIn(set(self.answers(client, 30)), ({"b1"}, {"b2"}))
@@ -190,6 +195,21 @@ class Lifetime(Case):
         self.assertEqual(self.answers_for(LEASE_SECONDS + 1), {"remote", "own"})
         self.assertEqual(set(self.answers(self.client, 20)), {"own"})
         self.assertIn("unreachable", self.node.host.check(["ip", "route", "show", "table", "7901"]))
+
+    def test_an_exclusive_one_holds_without_targets_and_for_unknown_callers(self):
+        self.build()
+        outsider, unknown = self.node.pod("outsider", "other"), self.node.pod("unknown", "other")
+        self.assertEqual(set(self.answers(unknown, 1)), {"own"})
+        for targets in ([self.at(self.family.at("b", 77))], []):
+            self.divert(self.a, [self.family.pod(0, 4)], permille=1000, exclusive=True, targets=targets)
+            self.assertEqual(set(self.answers(outsider, 5)), {"own"})
+            self.refused(unknown, self.cluster_ip, 8000)
+            if targets:
+                self.assertEqual(set(self.answers(self.client, 5)), {"remote"})
+        self.refused(self.client, self.cluster_ip, 8000)
+        self.node.host.check(["nft", "--check", self.node.host.check(TABLE)])
+        self.node.remove()
+        self.assertEqual(set(self.answers(self.client, 1) + self.answers(unknown, 1)), {"own"})
 
     def test_it_ends_with_the_last_gateway_and_returns_with_it(self):
         self.build()

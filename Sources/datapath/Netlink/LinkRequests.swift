@@ -119,13 +119,34 @@ public enum LinkRequests {
     return message.bytes
   }
 
-  public static func addresses(_ of: IPAddress.Family) -> [UInt8] {
+  /// Returns the request that lists the addresses of a family.
+  ///
+  /// - Parameter namespace: the identifier of another network namespace. It needs a socket with strict checking
+  ///   (`inet_valid_dump_ifaddr_req` in `net/ipv4/devinet.c`).
+  public static func addresses(_ of: IPAddress.Family, in namespace: UInt32? = nil) -> [UInt8] {
     var message = NetlinkMessage(NetlinkNumbers.getAddress, flags: NetlinkNumbers.dump)
     message.append(family(of))
     for _ in 0..<3 { message.append(UInt8(0)) }
     message.append(UInt32(0))
+    // `IFA_TARGET_NETNSID`.
+    if let namespace { message.attribute(10, number: namespace) }
     message.finish()
     return message.bytes
+  }
+
+  /// Returns the request whose replies `namespaceIdentifier` reads: `RTM_GETNSID` with `NETNSA_FD` (linux/net_namespace.h).
+  public static func namespace(_ file: Int32) -> [UInt8] {
+    var message = NetlinkMessage(90, flags: NetlinkNumbers.acknowledge)
+    message.append(UInt32(0))
+    message.attribute(3, number: UInt32(bitPattern: file))
+    return message.bytes
+  }
+
+  /// Returns `NETNSA_NSID`.
+  public static func namespaceIdentifier(_ replies: [NetlinkReply]) -> UInt32? {
+    guard case .other(_, let body)? = replies.first else { return nil }
+    return NetlinkReply.attributes(body, from: 4)[1].flatMap { NetlinkReply.number($0, 0, 4) }
+      .map { UInt32($0) }
   }
 
   public static func routes(_ of: IPAddress.Family) -> [UInt8] {

@@ -30,6 +30,8 @@ public enum NFTerm: Hashable, Sendable {
   case isAmong(Senders)
   /// `update @SET { ip saddr timeout SECONDS }`, or `ip6`
   case remember(Senders, seconds: Int)
+  /// `ip ttl & 0xfc == NUMBER & 0xfc`, or `ip6 hoplimit`. It tolerates up to three routers after a sender with `NUMBER | 3`.
+  case hopLimit(IPAddress.Family, UInt8)
   /// `meta l4proto NUMBER`
   case transport(UInt8)
   /// `th dport PORT`, after `transport`
@@ -101,6 +103,12 @@ public enum NFTerm: Hashable, Sendable {
         $0.attribute(1, text: set.name)
         $0.attribute(6, Self.bytes(Int64(seconds) * 1_000))
       }
+    case .hopLimit(let family, let limit):
+      message.match(.family, [family.netfilter])
+      message.expression(
+        "payload", [1: NetlinkMessage.register, 2: 1, 3: family == .v4 ? 8 : 7, 4: 1])
+      message.mask([0xfc])
+      message.compare([limit & 0xfc])
     case .transport(let number): message.match(.transport, [number])
     case .port(let port):
       message.expression("payload", [1: NetlinkMessage.register, 2: 2, 3: 2, 4: 2])

@@ -20,6 +20,8 @@ public enum NetlinkReply: Hashable, Sendable {
     public var isUp: Bool
     /// The driver of a virtual device, such as `bridge`; empty for others.
     public var kind: String
+    /// The identifier of the network namespace with the link's other end; `nil` if it has none.
+    public var peerNamespace: UInt32?
   }
 
   public struct Route: Hashable, Sendable {
@@ -76,7 +78,9 @@ public enum NetlinkReply: Hashable, Sendable {
       Link(
         index: UInt32(index), name: name ?? "",
         hardware: attributes[LinkRequests.hardwareAttribute] ?? [], mtu: mtu ?? 0,
-        isUp: flags & 1 != 0, kind: kind.map(text) ?? ""))
+        isUp: flags & 1 != 0, kind: kind.map(text) ?? "",
+        // `IFLA_LINK_NETNSID`.
+        peerNamespace: attributes[37].flatMap { number($0, 0, 4) }.map { UInt32($0) }))
   }
 
   private static func address(_ body: [UInt8]) -> NetlinkReply? {

@@ -69,6 +69,13 @@ public struct NetlinkSocket: ~Copyable {
     }
   }
 
+  /// Makes the kernel heed the attributes of listings, and returns false if it cannot (before Linux 4.20).
+  public func checkStrictly() -> Bool {
+    var isOn: Int32 = 1
+    // `SOL_NETLINK` and `NETLINK_GET_STRICT_CHK`.
+    return setsockopt(file.number, 270, 12, &isOn, socklen_t(MemoryLayout<Int32>.size)) == 0
+  }
+
   /// Lets this many bytes wait unread, or as many as the host allows.
   public func enlargeBuffer(to bytes: Int32) {
     var size = bytes

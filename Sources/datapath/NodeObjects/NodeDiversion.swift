@@ -17,6 +17,10 @@ public struct NodeDiversion: Hashable, Sendable {
   public var targets: [IPEndpoint]
   /// The Service's own endpoints, for all other callers.
   public var local: [IPEndpoint]
+  public var weights = ClusterWeights()
+  /// True if the slice's callers must never get the Service's own Pods. They wait while no target is left, and so does a
+  /// caller that the node does not know. Such a diversion has no lease.
+  public var isExclusive = false
 
   /// The most diversions of a slice on a node.
   public static let limit = 1_024
@@ -52,7 +56,13 @@ public struct NodeDiversion: Hashable, Sendable {
   public func sample(_ most: Int, for node: String) -> NodeDiversion {
     func sample(_ all: [IPEndpoint]) -> [IPEndpoint] { Self.sample(all, most: most, for: node) }
     var out = self
-    (out.targets, out.local) = (sample(targets), sample(local))
+    out.local = sample(local)
+    if targets.count > most {
+      // Each cluster keeps an endpoint, and with it its weight.
+      let groups = weights.groups(of: targets).sorted { $0.weight > $1.weight }.prefix(most)
+      out.targets = groups.flatMap { Self.sample($0.targets, most: most / groups.count, for: node) }
+        .sorted()
+    }
     out.sessions.spares = sample(sessions.spares)
     return out
   }
@@ -62,6 +72,7 @@ public struct NodeDiversion: Hashable, Sendable {
       "service": service.map(JSON.text), "clusterIP": .text(clusterIP),
       "transport": .string(transport.rawValue), "permille": .integer(Int64(permille)),
       "targets": JSON.list(targets).unlessEmpty, "local": JSON.list(local).unlessEmpty,
+      "weights": weights.json, "exclusive": isExclusive ? true : nil,
     ]
     return .object(members.merging(sessions.members) { $1 })
   }
@@ -76,6 +87,9 @@ public struct NodeDiversion: Hashable, Sendable {
     self.init(
       service: json.service, clusterIP: clusterIP, transport: transport, permille: Int(permille),
       sessions: try Sessions(json), targets: targets, local: local)
+    weights = try ClusterWeights(in: json)
+    isExclusive = json["exclusive"] == true
+    if isExclusive { self.permille = 1_000 }
   }
 
   private static func endpoint(_ json: JSON?) -> IPEndpoint? {

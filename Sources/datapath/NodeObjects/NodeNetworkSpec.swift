@@ -37,6 +37,8 @@ public struct NodeNetworkSpec: Hashable, Sendable {
   /// The use of NodeTables. Without one the object has copies, and the routes follow from all NodeNetworks.
   public var table: TableUse?
   public var slices: [SlicePart]
+  /// The peer's copy of the status field `reusedAddresses`; `nil` if the peer makes none. See `PodAddresses`.
+  public var confirmedAddresses: [String]?
 
   public init(underlay: IPAddress, slices: [SlicePart] = []) {
     self.underlay = underlay
@@ -48,6 +50,7 @@ public struct NodeNetworkSpec: Hashable, Sendable {
     gateway = json["gateway"].map(Gateway.init)
     table = json["table"] == nil ? nil : try json.parsed("table") { TableUse(rawValue: $0) }
     slices = try json.list("slices", SlicePart.init)
+    confirmedAddresses = json["confirmedAddresses"]?.array?.compactMap(\.string)
   }
 
   public var json: JSON {
@@ -57,6 +60,7 @@ public struct NodeNetworkSpec: Hashable, Sendable {
         ["pod": .string($0.pod), "addresses": .list($0.addresses), "ready": .bool($0.isReady)]
       },
       "slices": .array(slices.map(\.json)),
+      "confirmedAddresses": confirmedAddresses.map { .list($0) },
     ])
   }
 }

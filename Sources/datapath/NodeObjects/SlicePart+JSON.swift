@@ -11,6 +11,7 @@ extension SlicePart {
       "gateways": .array(gateways.map(\.gatewayJSON)),
       "nodes": JSON.array(nodes.map(\.json)).unlessEmpty,
       "sources": .list(sources), "endpoints": .array(endpoints.map(\.json)),
+      "outsiders": JSON.list(outsiders).unlessEmpty,
       "namespaces": overlay == .pod ? .list(namespaces) : nil,
       "optedOut": JSON.list(optedOut).unlessEmpty, "waiting": JSON.list(waiting).unlessEmpty,
       "chunk": chunk.map(JSON.text), "access": access?.json,
@@ -42,6 +43,7 @@ extension SlicePart {
     gateways = try json.list("gateways", Neighbour.init)
     nodes = try json.list("nodes", Neighbour.init)
     sources = try json.parsedList("sources") { IPAddress($0) }
+    outsiders = try json.parsedList("outsiders") { IPAddress($0) }
     endpoints = try json.list("endpoints", Endpoint.init)
     namespaces = json.strings("namespaces")
     (optedOut, waiting) = (json.strings("optedOut"), json.strings("waiting"))
@@ -124,7 +126,7 @@ extension SlicePart.Import {
     let members: [String: JSON?] = [
       "service": service.map(JSON.text), "servicePort": servicePort.map { .integer(Int64($0)) },
       "transport": .string(transport.rawValue), "port": .integer(Int64(port)),
-      "targets": .list(targets),
+      "targets": .list(targets), "weights": weights.json,
     ]
     return .object(members.merging(sessions.members) { $1 })
   }
@@ -139,5 +141,6 @@ extension SlicePart.Import {
       targets: try json.parsedList("targets") { IPEndpoint($0).flatMap { $0.port > 0 ? $0 : nil } },
       sessions: try Sessions(json))
     (service, servicePort) = (json.service, try? json.port("servicePort"))
+    weights = try ClusterWeights(in: json)
   }
 }

@@ -37,6 +37,7 @@ public struct SlicePart: Hashable, Sendable {
     public var transport: TransportProtocol
     /// The service's endpoints in other clusters.
     public var targets: [IPEndpoint]
+    public var weights = ClusterWeights()
     public var sessions: Sessions
     public var service: ServiceName?
     public var servicePort: UInt16?
@@ -69,6 +70,8 @@ public struct SlicePart: Hashable, Sendable {
   public var nodes: [Neighbour] = []
   /// Real addresses on this node that may enter the slice.
   public var sources: [IPAddress] = []
+  /// The addresses of the node's Pods that are outside of the slice. Only exclusive diversions need them.
+  public var outsiders: [IPAddress] = []
   public var endpoints: [Endpoint] = []
   /// Overlay `pod`: whose Pods get an address.
   public var namespaces: [String] = []

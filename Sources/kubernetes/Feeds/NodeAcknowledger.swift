@@ -1,6 +1,7 @@
 internal import Base
 internal import Kubernetes
 internal import KubernetesIO
+internal import NodeObjects
 internal import Nodes
 internal import Operator
 internal import POSIX
@@ -20,6 +21,7 @@ actor NodeAcknowledger {
   private var pending: [(generation: Int64, digest: String)] = []
 
   private var readsTables = false
+  private var nextTry = Instant.zero
   /// The agent's status and its probes, with the stamp of their file.
   private var agent: (stamp: FileStamp, status: NodeStatus, probes: JSON?)?
   /// The wait between two looks at the agent while no generation is pending.
@@ -79,7 +81,7 @@ actor NodeAcknowledger {
   func withdraw() async {
     guard let written else { return }
     var last = NodeAcknowledgement(generation: nil)
-    last.hasKubeProxy = written.hasKubeProxy
+    (last.hasKubeProxy, last.translation) = (written.hasKubeProxy, written.translation)
     var status = last.patch
     status["conditions"] = .null
     _ = await patch(status)
@@ -100,10 +102,17 @@ actor NodeAcknowledger {
     var now = NodeAcknowledgement(
       generation: applied ?? 0, unserved: status.unserved, readsTables: readsTables)
     if readsTables { (now.probes, now.hasKubeProxy) = (probes, status.hasKubeProxy) }
+    // An agent that has just started has measured nothing yet.
+    now.translation =
+      status.translation == .unknown ? written.translation ?? .unknown : status.translation
+    now.reusedAddresses = status.reusedAddresses
     if !status.problem.isEmpty, let newest = pending.last, newest.digest != status.document {
       for slice in slices { now.unserved[slice] = status.problem }
     }
-    return now == written ? nil : now
+    // The API server drops the field if the CRD is older. It is tried again now and then, in case of an upgrade.
+    var kept = now
+    if written.translation == nil, SystemClock.instant < nextTry { kept.translation = nil }
+    return kept == written ? nil : now
   }
 
   private func readAgent() -> (NodeStatus, JSON?)? {
@@ -121,6 +130,7 @@ actor NodeAcknowledger {
   private func write(_ acknowledgement: NodeAcknowledgement) async -> Bool {
     guard await patch(acknowledgement.patch) else { return false }
     if written != nil { written = acknowledgement }
+    nextTry = SystemClock.instant + .seconds(60)
     return true
   }
 

@@ -3,7 +3,7 @@ import Netlink
 import NetlinkIO
 internal import POSIX
 
-/// Finds out whether kube-proxy translates the calls of this node's Pods.
+/// Finds out whether this node has kube-proxy's rules.
 enum KubeProxy {
   /// The first is that of the modes iptables and IPVS (kubernetes/kubernetes, `pkg/proxy/*/proxier.go`).
   private static let chains: [(table: String, name: String)] = [
@@ -18,10 +18,10 @@ enum KubeProxy {
   private static let legacyLimit: Int = 1 << 20
 
   /// `nil` if a table changed while it was read.
-  static var isInUse: Bool? {
-    guard rivals.allSatisfy({ if_nametoindex($0) == 0 }) else { return false }
-    return hasRules ? true : hasLegacyRules
-  }
+  static var isPresent: Bool? { hasRules ? true : hasLegacyRules }
+
+  /// A guess for a node on which no `TranslationProbe` has had a result.
+  static var mayBeBypassed: Bool { rivals.contains { if_nametoindex($0) != 0 } }
 
   private static var hasLegacyRules: Bool? {
     for table in LegacyNATTable.all {

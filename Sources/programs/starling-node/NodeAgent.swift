@@ -36,7 +36,10 @@ struct NodeAgent: ~Copyable {
   private var refusal = ""
   private var lastProblem = ""
   private var firewallProblem = ""
-  private var hasKubeProxy = KubeProxy.isInUse ?? false
+  private var hasProxyRules = KubeProxy.isPresent ?? false
+  private var mayBeBypassed = KubeProxy.mayBeBypassed
+  private let prober = TranslationProber()
+  private let pods: PodWatch
   /// The last failures of the steps without which slices still work, keyed by their consequence.
   private var shortcomings: [String: String] = [:]
   private var conflict = ""
@@ -51,6 +54,7 @@ struct NodeAgent: ~Copyable {
     var missingIPv6: String?
     var ways: NodeSenses.Ways
     var attachments: [Attachment]
+    var ended: Set<IPAddress>
   }
 
   /// Passes come at least this often: what others changed is put back.
@@ -64,6 +68,7 @@ struct NodeAgent: ~Copyable {
     self.options = options
     records = AttachmentFolder(options.stateFolder)
     plugin = PluginKeeper(options)
+    pods = PodWatch(stateFolder: options.stateFolder)
     senses = NodeSenses(document: options.document)
     connections = NodeConnections(document: options.document)
   }
@@ -76,6 +81,10 @@ struct NodeAgent: ~Copyable {
       readDocument()
       lookAtRecords()
       try tick(listener)
+      followPods()
+      if let target = options.probedAddress, document?.role == .node, lastProblem.isEmpty {
+        prober.run(to: target, from: pods.namespaces)
+      }
       connections.report()
       ticks += 1
       if ticks % Self.ticksPerListing == 0 { kernel?.distrust() }
@@ -84,7 +93,9 @@ struct NodeAgent: ~Copyable {
         countAccess()
         if document?.role == .node {
           firewallProblem = (try? kernel?.firewallProblem()) ?? ""
-          hasKubeProxy = KubeProxy.isInUse ?? hasKubeProxy
+          (hasProxyRules, mayBeBypassed) = (
+            KubeProxy.isPresent ?? hasProxyRules, KubeProxy.mayBeBypassed
+          )
         }
       }
       if withdrawn.expire(now: SystemClock.instant) { isDirty = true }
@@ -102,7 +113,11 @@ struct NodeAgent: ~Copyable {
       unserved: unserved, document: digestInForce, access: accessCounts)
     senses.describe(in: &status)
     status.countingProblem = connections.problem
-    status.hasKubeProxy = hasKubeProxy
+    let sees = prober.probe.seesClusterIPs
+    status.hasKubeProxy = hasProxyRules && sees ?? !mayBeBypassed
+    status.translation =
+      sees.map { $0 ? .afterAgent : hasProxyRules ? .beforeAgent : .withoutKubeProxy } ?? .unknown
+    status.reusedAddresses = pods.addresses.reused
     let isNew = status != reported
     guard isNew || (!onlyNews && ticks % Self.ticksPerCheck == 0) else { return }
     do {
@@ -144,7 +159,9 @@ struct NodeAgent: ~Copyable {
       if let old = document?.slices, let failover = planned?.plan.failover {
         withdrawn.record(from: old, to: next.slices, under: failover, now: SystemClock.instant)
       }
+      let hasNewPods = document.map(next.hasOtherPods(than:)) ?? true
       document = next
+      followPods(hasNewPods: hasNewPods)
       documentDigest = NodeStatus.digest(ofDocument: bytes)
       refusal = ""
       if kernel?.role != next.role { kernel = NodeKernel(role: next.role, options: options) }
@@ -153,6 +170,14 @@ struct NodeAgent: ~Copyable {
       refusal = "\(options.document): \(error); keeping the current network"
       say(refusal)
     }
+  }
+
+  private mutating func followPods(hasNewPods: Bool = false) {
+    guard let document, document.role == .node else { return }
+    let before = pods.addresses.ended
+    let result = Result { [pods] in try pods.update(document, hasNewPods: hasNewPods) }
+    note("a Pod may get the rights of its address's last owner while no peer runs", result)
+    if pods.addresses.ended != before { isDirty = true }
   }
 
   private mutating func lookAtRecords() {
@@ -277,7 +302,8 @@ struct NodeAgent: ~Copyable {
     let inputs = Inputs(
       digest: documentDigest, withdrawn: withdrawn, surroundings: found,
       missingIPv6: kernel.missingIPv6,
-      ways: senses.ways, attachments: attachments)
+      ways: senses.ways, attachments: attachments, ended: pods.addresses.ended)
+    let probed = document.role == .node ? options.probedAddress : nil
     func makePlan(_ obstacle: PluginObstacle?) -> NodePlan {
       NodePlan(
         document, nodeMTU: KernelReader.mtu(of: document.underlay, found.addresses) ?? 1500,
@@ -285,7 +311,8 @@ struct NodeAgent: ~Copyable {
         networks: KernelReader.networks(found.addresses, routes: []), routes: found.routes,
         alreadyGuarded: found.guarded, withoutIPv6: inputs.missingIPv6, withoutPlugin: obstacle,
         dead: inputs.ways.dead, stranded: inputs.ways.stranded, answering: inputs.ways.answering,
-        failing: inputs.ways.failing, attachments: attachments)
+        failing: inputs.ways.failing, attachments: attachments, ended: inputs.ended,
+        uplinks: KernelReader.uplinks(with: document.underlay, found.addresses), probed: probed)
     }
     var plan = planned.flatMap { $0.inputs == inputs ? $0.plan : nil } ?? makePlan(nil)
     planned = (inputs, plan)

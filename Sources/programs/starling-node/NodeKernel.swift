@@ -279,9 +279,9 @@ struct NodeKernel {
       }
       return nil
     } catch {
-      _ = try? hostTables.load(DiversionRules())
+      _ = try? hostTables.load(plan.diversionBlocks)
       return "\(error); without Linux 5.4 and its modules nft_numgen and nft_hash, "
-        + "a Service's own Pods keep their share of its ordinary name"
+        + "a Service's own Pods keep their share of its ordinary name, and where an order leaves them out, this node uses one endpoint"
     }
   }
 

@@ -1,3 +1,5 @@
+import Base
+import Glibc
 import Nodes
 
 /// Flags of the agent: `--name value`.
@@ -54,6 +56,13 @@ struct NodeOptions {
       }
     }
   }
+
+  /// The API server's ClusterIP, which the kubelet gives to every container ("Accessing the Kubernetes API from a Pod").
+  let probedAddress: IPEndpoint? = {
+    func value(_ name: String) -> String { getenv(name).map { String(cString: $0) } ?? "" }
+    guard let address = IPAddress(value("KUBERNETES_SERVICE_HOST")) else { return nil }
+    return UInt16(value("KUBERNETES_SERVICE_PORT")).map { IPEndpoint(address, port: $0) }
+  }()
 
   var namespacePath: String { "/run/netns/\(namespace)" }
 }

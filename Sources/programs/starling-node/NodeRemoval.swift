@@ -27,6 +27,7 @@ enum NodeRemoval {
     attempt { try kernel.disconnect() }
     attempt { try kernel.removeHostRules() }
     attempt { try Files.remove(kernel.sweeper.path) }
+    attempt { try Files.remove(PodWatch.path(in: options.stateFolder)) }
     let guards = RangeGuard(role: .node)
     attempt { try guards.release(try guards.guarded(), but: []) }
     let records = AttachmentFolder(options.stateFolder)

@@ -34,6 +34,7 @@ spec:
               required: [underlay]
               properties:
                 underlay: {description: Address of the node for VXLAN packets., type: string, maxLength: 64}
+                confirmedAddresses: {description: The peer's copy of status.reusedAddresses., type: array, maxItems: 1024, x-kubernetes-list-type: atomic, items: {type: string, maxLength: 96}}
                 table:
                   description: "Shared: diversions and the filters' remote addresses are in the NodeTables alone. Copied: they are here too. Absent: the peer keeps no NodeTables."
                   type: string
@@ -81,6 +82,7 @@ spec:
                       waiting: {description: Overlay pod; new Pods that wait for the address of their hostname., type: array, maxItems: 65536, items: {type: string, maxLength: 320}}
                       expectsSources: {description: A Pod of the slice on this node is not among the sources yet., type: boolean}
                       sources: {description: Addresses on this node that can send into the slice., type: array, maxItems: 65536, items: {type: string, maxLength: 64}}
+                      outsiders: {description: Addresses of the node's Pods outside of the slice. Only while an order leaves out this cluster., type: array, maxItems: 65536, items: {type: string, maxLength: 64}}
                       diversions:
                         description: Ports of ClusterIPs whose new connections the node places before kube-proxy. Only with copies.
                         type: array
@@ -96,6 +98,17 @@ spec:
                             sticky: {description: All connections of a client go to one endpoint., type: boolean}
                             targets: {description: "Endpoints in other clusters, as address:port.", type: array, maxItems: 64, items: {type: string, maxLength: 72}}
                             local: {description: "The Service's own endpoints, for callers outside of the slice.", type: array, maxItems: 64, items: {type: string, maxLength: 72}}
+                            exclusive: {description: "The slice's callers never get the Service's own endpoints, and unknown callers wait.", type: boolean}
+                            weights:
+                              description: The shares of the clusters among the targets. Absent if each target has the same share.
+                              type: array
+                              maxItems: 256
+                              items:
+                                type: object
+                                required: [ranges, weight]
+                                properties:
+                                  ranges: {description: Address ranges of one cluster., type: array, maxItems: 16, items: {type: string, maxLength: 64}}
+                                  weight: {description: Its share relative to the others., type: integer, format: int64, minimum: 1, maximum: 1000}
                       imports:
                         description: Of a gateway; the ports at which it takes calls to imported services.
                         type: array
@@ -112,6 +125,16 @@ spec:
                             stickySeconds: {description: How long a client keeps its endpoint; absent for 3 hours., type: integer, format: int64, minimum: 1, maximum: 86400}
                             spares: {description: Endpoints that keep their sessions and get no new ones., type: array, maxItems: 65536, items: {type: string, maxLength: 72}}
                             targets: {description: "Endpoints in other clusters, as address:port.", type: array, maxItems: 65536, items: {type: string, maxLength: 72}}
+                            weights:
+                              description: The shares of the clusters among the targets. Absent if each target has the same share.
+                              type: array
+                              maxItems: 256
+                              items:
+                                type: object
+                                required: [ranges, weight]
+                                properties:
+                                  ranges: {description: Address ranges of one cluster., type: array, maxItems: 16, items: {type: string, maxLength: 64}}
+                                  weight: {description: Its share relative to the others., type: integer, format: int64, minimum: 1, maximum: 1000}
                       endpoints:
                         type: array
                         maxItems: 65536
@@ -147,6 +170,8 @@ spec:
                 connectionProblem: {description: Why the node's connections are not counted., type: string, maxLength: 512}
                 observedGeneration: {description: The generation that is in force on the node; 0 if the agent has applied none., type: integer, format: int64, minimum: 0}
                 kubeProxy: {description: True if the agent has found that kube-proxy translates the calls of the node's Pods., type: boolean}
+                translation: {description: "When the ClusterIPs that the node's Pods call are translated, as the agent has measured. Diversions need AfterAgent.", type: string, enum: [Unknown, AfterAgent, BeforeAgent, WithoutKubeProxy]}
+                reusedAddresses: {description: Addresses that a new Pod has taken over. The agent uses them when the spec confirms them., type: array, maxItems: 1024, x-kubernetes-list-type: atomic, items: {type: string, maxLength: 96}}
                 tableGeneration: {description: Equal to observedGeneration while the node's feed reads NodeTables., type: integer, format: int64, minimum: 0}
                 probes:
                   description: "The exported TCP ports by the outcome of their probes, as the endpoint's slice address and the Service's port. The list lapsed has the unanswered ones that have answered before."

@@ -81,6 +81,17 @@ spec:
                       spares: {description: Endpoints that keep their sessions and get no new ones., type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
                       targets: {description: "Endpoints in other clusters, as address:port.", type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
                       local: {description: "The Service's own endpoints, for callers outside of the slice.", type: array, maxItems: 4096, items: {type: string, maxLength: 72}}
+                      exclusive: {description: "The slice's callers never get the Service's own endpoints, and unknown callers wait.", type: boolean}
+                      weights:
+                        description: The shares of the clusters among the targets. Absent if each target has the same share.
+                        type: array
+                        maxItems: 256
+                        items:
+                          type: object
+                          required: [ranges, weight]
+                          properties:
+                            ranges: {description: Address ranges of one cluster., type: array, maxItems: 16, items: {type: string, maxLength: 64}}
+                            weight: {description: Its share relative to the others., type: integer, format: int64, minimum: 1, maximum: 1000}
                 fallbacks:
                   description: Where nodes send the connections to a port of a service if their endpoint's cluster does not answer.
                   type: array

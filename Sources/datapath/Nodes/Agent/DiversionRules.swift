@@ -4,17 +4,21 @@ internal import NodeObjects
 public import Rulesets
 internal import Slices
 
-/// The nftables table of a node's diversions, in its own network. It exists only while there are any, and has an effect only
-/// during its `DiversionLease`.
+/// The nftables table of a node's diversions, in its own network. It exists only while there are any.
+///
+/// Exclusive diversions hold for as long as the table exists, and all others only during its `DiversionLease`.
 public struct DiversionRules: Hashable, Sendable {
   /// The table without chains: loading it deletes the table.
   public static let empty = NFTable("starling-divert")
 
   /// Just before `dstnat`, where kube-proxy translates. The first binding of a connection stands.
-  private static let priority: Int32 = -101
+  static let priority: Int32 = -101
 
   /// All but the base chains.
   private var chains: [NFTable.Chain] = []
+  /// The rules that lead to exclusive diversions, for the Pods' packets and for those of the node's own programs.
+  private var lasting: [ChainHook: [[NFTerm]]] = [:]
+  private var isLeased = true
 
   /// Creates rules without a diversion.
   public init() {}
@@ -22,19 +26,26 @@ public struct DiversionRules: Hashable, Sendable {
   /// - Parameters:
   ///   - slices: those that the node serves.
   ///   - own: the node's own addresses.
-  ///   - stranded: the slices without a gateway. All their callers get the Services' own Pods.
-  init(_ slices: [SlicePart], own: Set<IPAddress>, stranded: Set<String>) {
+  ///   - stranded: the slices without a gateway. Their callers get the Services' own Pods, unless a diversion is exclusive.
+  ///   - uplinks: see `KernelReader.uplinks`.
+  init(_ slices: [SlicePart], own: Set<IPAddress>, stranded: Set<String>, uplinks: [String] = []) {
     var (fromPods, fromNode, fromOthers): ([[NFTerm]], [[NFTerm]], [[NFTerm]]) = ([], [], [])
     for slice in slices where !slice.diversions.isEmpty {
-      var ports: [[NFTerm]] = []
+      var (ports, exclusive): ([[NFTerm]], [(match: [NFTerm], way: [NFTerm])]) = ([], [])
       for (number, diversion) in slice.diversions.enumerated() {
         let (borrowed, local) = Self.choices(diversion, in: slice.cidr)
         let address = diversion.clusterIP.address
         let host = IPPrefix(address, length: address.family.bits).map { [NFTerm.destination($0)] }
         let match = (host ?? []) + [local.match, .port(diversion.clusterIP.port)]
-        ports += add("borrowed-\(number)-\(slice.key)", borrowed.rules).map { match + [$0] }
+        let name = "borrowed-\(number)-\(slice.key)"
+        if diversion.isExclusive {
+          exclusive.append((match, add(name, borrowed.rules + [[.drop]])))
+        } else {
+          ports += add(name, borrowed.rules).map { match + [$0] }
+        }
         fromOthers += add("local-\(number)-\(slice.key)", local.rules).map { match + [$0] }
       }
+      exclude(exclusive, in: slice, own: own, uplinks: uplinks)
       let (name, members) = (
         "members-\(slice.key)", stranded.contains(slice.name) ? [] : slice.sources
       )
@@ -49,6 +60,36 @@ public struct DiversionRules: Hashable, Sendable {
     ]
   }
 
+  /// Returns the rules of the exclusive diversions alone, with one target each. They need no lease and no further kernel module.
+  static func blocks(in slices: [SlicePart], own: Set<IPAddress>, uplinks: [String]) -> Self {
+    var out = Self(
+      slices.map { $0.exclusivePart(targets: 1) }, own: own, stranded: [], uplinks: uplinks)
+    out.isLeased = false
+    return out
+  }
+
+  /// A caller that is neither a member nor a known outsider may be a new Pod of the slice. A dropped packet leaves no
+  /// connection in the kernel, so its repetition meets the rules of that time.
+  private mutating func exclude(
+    _ ports: [(match: [NFTerm], way: [NFTerm])], in slice: SlicePart, own: Set<IPAddress>,
+    uplinks: [String]
+  ) {
+    guard !ports.isEmpty else { return }
+    let (callers, choices) = ("callers-\(slice.key)", "exclusive-\(slice.key)")
+    let members: [[NFTerm]] = slice.sources.map { [.sender($0), .goTo(choices)] }
+    let others: [NFTerm] = slice.outsiders.map { .sender($0) } + uplinks.map { .from($0) }
+    chains += [
+      NFTable.Chain(choices, rules: ports.map { $0.match + $0.way }),
+      NFTable.Chain(callers, rules: members + others.map { [$0, .back] } + [[.drop]]),
+    ]
+    let entry = "excluding-\(slice.key)"
+    chains.append(NFTable.Chain(entry, rules: ports.map { $0.match + [.goTo(callers)] }))
+    lasting[.prerouting, default: []].append([.jump(entry)])
+    if slice.sources.contains(where: own.contains) {
+      lasting[.output, default: []].append([.jump(choices)])
+    }
+  }
+
   public var isEmpty: Bool { chains.isEmpty }
 
   /// Returns the table. Only its base chains change when the lease is renewed.
@@ -56,7 +97,8 @@ public struct DiversionRules: Hashable, Sendable {
     guard !isEmpty else { return Self.empty }
     let entries = [("pods", ChainHook.prerouting), ("node", .output)].map { name, hook in
       let rule: [NFTerm] = [.during(lease.period), .goTo("from-\(name)")]
-      return NFTable.Chain(name, .nat, hook, priority: Self.priority, rules: [rule])
+      let rules = lasting[hook, default: []] + (isLeased ? [rule] : [])
+      return NFTable.Chain(name, .nat, hook, priority: Self.priority, rules: rules)
     }
     return NFTable(Self.empty.name, chains: chains + entries)
   }
@@ -77,10 +119,24 @@ public struct DiversionRules: Hashable, Sendable {
       transport: diversion.transport, targets: diversion.local,
       sessions: Sessions(affinitySeconds: diversion.sessions.affinitySeconds))
     var borrowed = local
-    borrowed.permille = diversion.permille
+    (borrowed.permille, borrowed.weights) = (diversion.permille, diversion.weights)
     borrowed.targets =
       diversion.permille > 0 ? diversion.targets.filter { cidr.contains($0.address) } : []
     borrowed.sessions.spares = diversion.sessions.spares.filter { cidr.contains($0.address) }
     return (borrowed, local)
+  }
+}
+
+extension SlicePart {
+  /// Returns the part with its exclusive diversions alone, each with at most this many targets.
+  func exclusivePart(targets: Int) -> SlicePart {
+    var out = self
+    out.diversions = diversions.filter(\.isExclusive).map {
+      var block = $0
+      block.targets = targets == 0 ? [] : $0.sample(targets, for: "\(nodeAddress)").targets
+      (block.local, block.sessions) = ([], Sessions())
+      return block
+    }
+    return out
   }
 }

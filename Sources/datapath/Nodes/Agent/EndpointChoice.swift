@@ -22,25 +22,36 @@ struct EndpointChoice: Hashable, Sendable {
   var name = ""
   var family: IPAddress.Family
   var transport: TransportProtocol
-  /// The share of new clients that `targets` get, each the same part. Later rules place the others.
+  /// The share of new clients that `targets` get. Later rules place the others.
   var permille = 1_000
   var targets: [IPEndpoint]
+  var weights = ClusterWeights()
   var sessions = Sessions()
-  /// For `mapRule`. In `rules` the affinity of `sessions` decides between `random` and `source`.
+  /// For `mapRules`. In `rules` the affinity of `sessions` decides between `random` and `source`.
   var method = Method.random
 
-  /// The choice as one rule of a text table, for all new clients. It keeps no sessions.
-  var mapRule: String {
-    let (ip, count) = (family.nftName, targets.count)
-    let number =
-      switch method {
-      case .random: "numgen random mod \(count)"
-      case .source: "jhash \(ip) saddr mod \(count) seed 0x53"
-      case .flow: "jhash \(ip) saddr . udp sport mod \(count) seed 0x53"
-      }
-    let elements = targets.enumerated().map { "\($0) : \($1.address) . \($1.port)" }
-    return "meta l4proto \(transport.rawValue.lowercased()) dnat \(ip) addr . port to \(number) "
-      + "map { \(elements.joined(separator: ", ")) }"
+  /// The choice as rules of a text table, one for each weight, for all new clients. It keeps no sessions.
+  var mapRules: [String] {
+    let groups = weights.groups(of: targets)
+    var rest = groups.reduce(0) { $0 + $1.weight }
+    return groups.enumerated().map { index, group in
+      defer { rest -= group.weight }
+      let draw = "\(number(below: rest, seed: 0x54 + index)) < \(group.weight) "
+      let elements = group.targets.enumerated().map { "\($0) : \($1.address) . \($1.port)" }
+      return "meta l4proto \(transport.rawValue.lowercased()) \(group.weight < rest ? draw : "")"
+        + "dnat \(family.nftName) addr . port to \(number(below: elements.count, seed: 0x53)) "
+        + "map { \(elements.joined(separator: ", ")) }"
+    }
+  }
+
+  /// Returns an expression that draws a number. Draws with different seeds are independent.
+  private func number(below limit: Int, seed: Int) -> String {
+    let (ip, end) = (family.nftName, "mod \(limit) seed 0x\(String(seed, radix: 16))")
+    return switch method {
+    case .random: "numgen random mod \(limit)"
+    case .source: "jhash \(ip) saddr \(end)"
+    case .flow: "jhash \(ip) saddr . udp sport \(end)"
+    }
   }
 
   /// The choice as terms, which have no maps.
@@ -73,9 +84,12 @@ struct EndpointChoice: Hashable, Sendable {
   }
 
   private func firstChoice(_ note: (IPEndpoint) -> [NFTerm]) -> [[NFTerm]] {
-    let (part, whole) = (UInt32(permille), UInt32(1_000 * targets.count))
-    return targets.enumerated().map { index, endpoint in
-      let taken = part * UInt32(index)
+    let parts = weights.parts(of: targets)
+    let whole = UInt32(1_000 * parts.reduce(0) { $0 + $1.part })
+    var taken: UInt32 = 0
+    return parts.map { endpoint, size in
+      let part = UInt32(permille * size)
+      defer { taken += part }
       let choice: NFTerm =
         sessions.isSticky
         ? .senderHash(family, below: taken + part, of: whole)

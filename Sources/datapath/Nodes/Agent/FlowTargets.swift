@@ -12,11 +12,19 @@ public struct FlowTargets: Hashable, Sendable {
     var target: IPEndpoint
   }
 
+  private struct Callers: Hashable, Sendable {
+    var range: IPPrefix
+    var sources: Set<IPAddress>
+    var outsiders: Set<IPAddress>
+  }
+
   /// At a gateway that translates: the ranges of its slices, and the ways into them.
   private var ranges: [IPPrefix] = []
   private var open: Set<Way> = []
   /// At a node: the range of each slice without a gateway, keyed by its diverted addresses. kube-proxy ends all other flows.
   private var closed: [IPEndpoint: IPPrefix] = [:]
+  /// At a node: the slice of each address with an exclusive diversion. Its callers keep no flow to a local Pod.
+  private var exclusive: [IPEndpoint: Callers] = [:]
 
   /// See `NodeFailover.dropped`.
   private var dropped: [IPEndpoint: Set<IPEndpoint>] = [:]
@@ -33,9 +41,14 @@ public struct FlowTargets: Hashable, Sendable {
           (item.targets + item.sessions.spares).map { Way(port: item.port, target: $0) })
       }
     }
-    for slice in document.slices where stranded.contains(slice.name) {
+    for slice in document.slices {
       for diversion in slice.diversions where diversion.transport == .udp {
-        closed[diversion.clusterIP] = slice.cidr
+        if diversion.isExclusive {
+          exclusive[diversion.clusterIP] = Callers(
+            range: slice.cidr, sources: Set(slice.sources), outsiders: Set(slice.outsiders))
+        } else if stranded.contains(slice.name) {
+          closed[diversion.clusterIP] = slice.cidr
+        }
       }
     }
   }
@@ -47,12 +60,19 @@ public struct FlowTargets: Hashable, Sendable {
     let hasLost = ranges != old.ranges || !open.isSuperset(of: old.open)
     let affected = (hasLost ? ranges : []) + (closed == old.closed ? [] : Array(closed.values))
     let diverted = dropped == old.dropped ? [] : dropped.keys.map(\.address.family)
-    return Set(affected.map(\.network.family) + diverted)
+    // A new Pod has had no way to a local Pod.
+    let excluded = exclusive.filter {
+      old.exclusive[$0]?.outsiders.isDisjoint(with: $1.sources) != true
+    }.keys.map(\.address.family)
+    return Set(affected.map(\.network.family) + diverted + excluded)
   }
 
   public func outdates(_ flow: TrackedFlow) -> Bool {
     let called = IPEndpoint(flow.destination, port: flow.port)
     if let range = closed[called] { return range.contains(flow.target) }
+    if let callers = exclusive[called], !callers.range.contains(flow.target) {
+      return callers.sources.contains(flow.source)
+    }
     if let gone = dropped[called] {
       return gone.contains(IPEndpoint(flow.target, port: flow.targetPort))
     }

@@ -43,8 +43,8 @@ struct GatewayTranslation {
       // A UDP flow outlives its gateway, and the next one should choose alike.
       let choice = EndpointChoice(
         family: slice.family, transport: item.transport, targets: item.targets,
-        method: item.transport == .udp ? .flow : .random)
-      return TextTable.Chain(chainName(item.port), rules: [choice.mapRule])
+        weights: item.weights, method: item.transport == .udp ? .flow : .random)
+      return TextTable.Chain(chainName(item.port), rules: choice.mapRules)
     }
   }
 
@@ -56,7 +56,7 @@ struct GatewayTranslation {
         let name = "import-\(slice.key)-\(item.port)"
         let choice = EndpointChoice(
           name: name, family: slice.family, transport: item.transport, targets: item.targets,
-          sessions: item.sessions)
+          weights: item.weights, sessions: item.sessions)
         table.chains.append(NFTable.Chain(name, rules: choice.rules))
         entries.append(
           [.notFrom(prefix: GatewayDevice.namePrefix), .notFrom(prefix: KernelReader.devicePrefix)]

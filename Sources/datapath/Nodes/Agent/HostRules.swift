@@ -14,9 +14,11 @@ public enum HostRules {
   ///   - outside: endpoints outside of the cluster.
   ///   - slices: those that the node serves.
   ///   - own: the node's own addresses.
+  ///   - ended: see `PodAddresses.ended`.
+  ///   - probed: the target of the `TranslationProbe`.
   static func table(
     guarding ranges: Set<IPPrefix>, routes: Set<NodeLink.Route>, outside: Set<IPAddress>,
-    slices: [SlicePart], own: Set<IPAddress>
+    slices: [SlicePart], own: Set<IPAddress>, ended: Set<IPAddress>, probed: IPEndpoint?
   ) -> NFTable {
     var table = empty
     guard !ranges.isEmpty else { return table }
@@ -24,7 +26,14 @@ public enum HostRules {
     let leaks = ranges.sorted().map { range -> [NFTerm] in
       [.destination(range), .notTo(link), .drop]
     }
-    table.chains = [NFTable.Chain("leaks", .filter, .postrouting, priority: 0, rules: leaks)]
+    // The next Pod with the address of an endpoint does not get its calls.
+    let gone = ended.isEmpty ? [] : ended.intersection(slices.flatMap(\.endpoints).map(\.target))
+    let strays = gone.sorted().compactMap { address -> [NFTerm]? in
+      IPPrefix(address, length: address.family.bits).map { [.from(link), .destination($0), .drop] }
+    }
+    table.chains = [
+      NFTable.Chain("leaks", .filter, .postrouting, priority: 0, rules: leaks + strays)
+    ]
     guard !routes.isEmpty else { return table }
     let doors = slices.map { (range: $0.cidr, rules: DoorRules($0, own: own)) }
     var entries: [[NFTerm]] = []
@@ -37,7 +46,7 @@ public enum HostRules {
     let sources = NFTable.Chain(
       "postrouting", .nat, .postrouting, priority: 99, rules: entries + sources(routes, outside))
     table.chains += ForwardCounters.chains(besides: slices.map(\.nodeAddress)) + [sources]
-    table.chains += callers(doors) + refusals(doors)
+    table.chains += callers(doors) + refusals(doors) + (probed.map(TranslationProbe.chain) ?? [])
     return table
   }
 

@@ -77,12 +77,24 @@ public enum KernelReader {
 
   /// Returns the MTU, in bytes, of the device that has an address; `nil` if no device has it.
   public static func mtu(of address: IPAddress, _ addresses: JSON) -> Int? {
-    let link = (addresses.array ?? []).first { link in
+    link(with: address, addresses)?["mtu"]?.integer.map { Int($0) }
+  }
+
+  /// Returns the devices at which no packet of the node's Pods arrives: those of VPNs, which have no link layer, and the one
+  /// with the node's address, unless it is a bridge with Pods.
+  public static func uplinks(with address: IPAddress, _ addresses: JSON) -> [String] {
+    let (all, main) = (addresses.array ?? [], link(with: address, addresses)?["ifname"])
+    let hasPods = all.contains { $0["master"] == main && $0["link_netnsid"] != nil }
+    return all.filter { $0["link_type"] == "none" || ($0["ifname"] == main && !hasPods) }
+      .compactMap { $0["ifname"]?.string }
+  }
+
+  private static func link(with address: IPAddress, _ addresses: JSON) -> JSON? {
+    (addresses.array ?? []).first { link in
       (link["addr_info"]?.array ?? []).contains {
         $0["local"]?.string.flatMap { IPAddress($0) } == address
       }
     }
-    return link?["mtu"]?.integer.map { Int($0) }
   }
 
   /// Ends of Pods' links.

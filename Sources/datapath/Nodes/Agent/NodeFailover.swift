@@ -107,7 +107,8 @@ public struct NodeFailover: Hashable, Sendable {
     return IPEndpoint(own.target, port: port?.targetPort ?? endpoint.port)
   }
 
-  /// The share of a silent endpoint goes to the Service's own Pods, unless the policy has another cluster before them.
+  /// The share of a silent endpoint goes to the Service's own Pods, unless the policy has another cluster before them or
+  /// leaves them out.
   private mutating func thinned(_ diversion: NodeDiversion, isSilent: (IPEndpoint) -> Bool)
     -> NodeDiversion
   {
@@ -121,9 +122,13 @@ public struct NodeFailover: Hashable, Sendable {
       })
     var out = diversion
     out.targets.removeAll(where: gone.contains)
+    // Its callers have no other place, and should not wait for the next probe after a recovery.
+    if diversion.isExclusive, out.targets.isEmpty { return diversion }
     out.sessions.spares.removeAll(where: gone.contains)
-    if diversion.permille < 1_000 || out.targets.isEmpty {
-      out.permille = diversion.permille * out.targets.count / max(1, diversion.targets.count)
+    if !diversion.isExclusive, diversion.permille < 1_000 || out.targets.isEmpty {
+      let parts = diversion.weights.parts(of: diversion.targets)
+      let left = parts.reduce(0) { $0 + (gone.contains($1.target) ? 0 : $1.part) }
+      out.permille = diversion.permille * left / max(1, parts.reduce(0) { $0 + $1.part })
     }
     if diversion.transport == .udp, !gone.isEmpty { dropped[diversion.clusterIP] = gone }
     return out
@@ -137,7 +142,7 @@ public struct NodeFailover: Hashable, Sendable {
     guard !redirections.isEmpty else { return table }
     var jumps: [IPAddress.Family: [String]] = [:]
     for (number, item) in redirections.enumerated() {
-      table.chains.append(TextTable.Chain("to-\(number)", rules: [item.choice.mapRule]))
+      table.chains.append(TextTable.Chain("to-\(number)", rules: item.choice.mapRules))
       let transport = item.choice.transport.rawValue.lowercased()
       jumps[item.choice.family, default: []] += item.silent.map {
         "\($0.address) . \(transport) . \($0.port) : goto to-\(number)"

@@ -22,6 +22,8 @@ public struct NodePlan: Hashable, Sendable {
   /// The rules for the node's own namespace.
   public var hostRules: NFTable
   public var diversionRules: DiversionRules
+  /// The rules that have to hold if the kernel refuses `diversionRules`.
+  public var diversionBlocks: DiversionRules
   /// Whether that namespace needs the table of `RetryRules`.
   public var retries = false
   public var failover = NodeFailover()
@@ -62,16 +64,25 @@ public struct NodePlan: Hashable, Sendable {
   ///   - answering: the blocks that tunnels reach, keyed by the slices for which that is known.
   ///   - failing: see `SuspectEndpoints`.
   ///   - attachments: of Pods.
+  ///   - ended: see `PodAddresses.ended`.
+  ///   - uplinks: see `KernelReader.uplinks`.
+  ///   - probed: the target of the `TranslationProbe`.
   public init(
     _ document: NodeDocument, nodeMTU: Int, own: Set<IPAddress> = [],
     networks: Set<IPPrefix> = [], routes: Set<IPPrefix> = [], alreadyGuarded: Set<IPPrefix> = [],
     withoutIPv6 missing: String? = nil, withoutPlugin obstacle: PluginObstacle? = nil,
     dead: [String: Set<IPAddress>], stranded: Set<String> = [],
     answering: [String: AnsweringBlocks] = [:], failing: Set<IPEndpoint> = [],
-    attachments: [Attachment]
+    attachments: [Attachment], ended: Set<IPAddress> = [], uplinks: [String] = [],
+    probed: IPEndpoint? = nil
   ) {
     mtu = [:]
     var document = document
+    for index in document.slices.indices where !ended.isEmpty {
+      document.slices[index].sources.removeAll(where: ended.contains)
+      document.slices[index].outsiders.removeAll(where: ended.contains)
+    }
+    let all = document.slices
     let taken = Self.taken(document, networks)
     let routes = routes.sorted()
     for slice in document.slices {
@@ -155,8 +166,14 @@ public struct NodePlan: Hashable, Sendable {
     let outside = document.slices.flatMap(\.endpoints).filter(\.isOutside).map(\.target)
     hostRules = HostRules.table(
       guarding: guarded, routes: link.host.routes, outside: Set(outside), slices: document.slices,
-      own: own)
-    diversionRules = DiversionRules(document.slices, own: own, stranded: stranded)
+      own: own, ended: ended, probed: probed)
+    // An exclusive diversion also holds in a slice that the node does not serve.
+    let blocked = all.filter { slice in !document.slices.contains { $0.key == slice.key } }.map {
+      $0.exclusivePart(targets: 0)
+    }
+    diversionRules = DiversionRules(
+      document.slices + blocked, own: own, stranded: stranded, uplinks: uplinks)
+    diversionBlocks = .blocks(in: document.slices + blocked, own: own, uplinks: uplinks)
   }
 
   private static func podAddress(

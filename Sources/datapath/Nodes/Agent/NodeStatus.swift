@@ -1,5 +1,6 @@
 public import Base
 public import Kubernetes
+public import NodeObjects
 public import Slices
 
 /// How a node agent fares: a file beside its document, by which others tell the cluster. The file's time
@@ -18,6 +19,9 @@ public struct NodeStatus: Hashable, Sendable {
   public var countingProblem: String?
   /// Whether kube-proxy translates the calls of the node's Pods.
   public var hasKubeProxy = false
+  public var translation = ClusterIPTranslation.unknown
+  /// See `PodAddresses.reused`.
+  public var reusedAddresses: [String] = []
   /// See `NodeProbes.lost`.
   public var lostNodes: [String: [IPAddress]] = [:]
 
@@ -49,6 +53,8 @@ public struct NodeStatus: Hashable, Sendable {
       document: json["document"]?.string ?? "", access: json["access"])
     countingProblem = json["countingProblem"]?.string
     hasKubeProxy = json["kubeProxy"] == true
+    translation = ClusterIPTranslation(rawValue: json["translation"]?.string ?? "") ?? .unknown
+    reusedAddresses = json["reusedAddresses"]?.array?.compactMap(\.string) ?? []
     probes = ProbeResults(json: json["probes"] ?? .null)
     for slice in json["lostNodes"]?.members ?? [] {
       lostNodes[slice.name] = (slice.value.array ?? []).compactMap { IPAddress($0.string ?? "") }
@@ -62,6 +68,8 @@ public struct NodeStatus: Hashable, Sendable {
       "access": access, "probes": probes.outcomes.isEmpty ? nil : probes.json,
       "countingProblem": countingProblem.map(JSON.string),
       "kubeProxy": hasKubeProxy ? true : nil,
+      "translation": translation == .unknown ? nil : .string(translation.rawValue),
+      "reusedAddresses": reusedAddresses.isEmpty ? nil : .array(reusedAddresses.map(JSON.string)),
       "lostNodes": lost.isEmpty ? nil : .object(lost),
     ])
   }

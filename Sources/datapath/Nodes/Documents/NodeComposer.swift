@@ -46,19 +46,19 @@ public struct NodeComposer: Sendable {
     var end: Rank?
   }
 
-  /// Diversions that only note clients are the first to be left out.
+  /// Diversions that only note clients are the first to be left out, and exclusive ones the last.
   private struct Rank: Comparable, Sendable {
-    var isIdle: Bool
+    var level: Int
     var address: IPEndpoint
 
     init(_ diversion: NodeDiversion) {
-      isIdle =
+      let isIdle =
         diversion.targets.isEmpty && diversion.local.isEmpty && diversion.sessions.spares.isEmpty
-      address = diversion.clusterIP
+      (level, address) = (diversion.isExclusive ? 0 : isIdle ? 2 : 1, diversion.clusterIP)
     }
 
     static func < (a: Self, b: Self) -> Bool {
-      a.isIdle == b.isIdle ? a.address < b.address : b.isIdle
+      (a.level, a.address) < (b.level, b.address)
     }
   }
 
@@ -371,6 +371,8 @@ public struct NodeComposer: Sendable {
       "role": .string(role.rawValue), "translates": document.translates ? true : nil,
       "underlay": .string("\(spec.underlay)"),
       "mayRollBack": role == .node && spec.table == nil ? true : nil,
+      "confirmedAddresses": role == .node
+        ? spec.confirmedAddresses.map { .array($0.map(JSON.string)) } : nil,
       "clusterRanges": ranges.isEmpty ? nil : .array(ranges.map { .string("\($0)") }),
     ])
     return Composition(

@@ -21,6 +21,8 @@ public struct NodeDocument: Hashable, Sendable {
   public var slices: [SlicePart]
   /// Whether the agent of an earlier release may take over, which would not remove what it does not know.
   public private(set) var mayRollBack = false
+  /// See `NodeNetworkSpec.confirmedAddresses`.
+  public private(set) var confirmedAddresses: [String]?
 
   public static let sliceLimit = 256
 
@@ -56,6 +58,7 @@ public struct NodeDocument: Hashable, Sendable {
       clusterRanges: try json.parsedList("clusterRanges") { IPPrefix($0) },
       parts: try json.list("slices", part))
     mayRollBack = json["mayRollBack"] == true
+    confirmedAddresses = json["confirmedAddresses"]?.array?.compactMap(\.string)
   }
 
   private static let noSlices = FieldProblem("slices: a list of at most \(sliceLimit)")
@@ -75,7 +78,10 @@ extension SlicePart {
   /// One part for each family. Links of Pods have one family, so the twin always has overlay `service`.
   fileprivate var families: [SlicePart] {
     var first = self
-    first.diversions.removeAll { $0.clusterIP.address.family != family }
+    // A slice with one family cannot carry the other, so there an exclusive diversion only blocks.
+    first.diversions.removeAll {
+      $0.clusterIP.address.family != family && (isDualStack || !$0.isExclusive)
+    }
     guard let prefix = ipv6Cidr else { return [first] }
     var twin = self
     (twin.overlay, twin.chunk) = (.service, nil)
@@ -92,6 +98,7 @@ extension SlicePart {
     return [first, twin].map { whole in
       var part = whole
       part.sources.removeAll { $0.family != whole.family }
+      part.outsiders.removeAll { $0.family != whole.family }
       part.endpoints.removeAll { $0.address.family != whole.family }
       for index in (part.imports ?? []).indices {
         part.imports?[index].targets.removeAll { $0.address.family != whole.family }

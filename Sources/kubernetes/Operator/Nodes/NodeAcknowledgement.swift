@@ -1,5 +1,6 @@
 public import Base
 public import Kubernetes
+public import NodeObjects
 
 /// The part of a NodeNetwork's status that decides whether a change is in force on the node.
 public struct NodeAcknowledgement: Hashable, Sendable {
@@ -13,6 +14,10 @@ public struct NodeAcknowledgement: Hashable, Sendable {
   public var probes: JSON?
   /// Whether kube-proxy translates the calls of the node's Pods. It outlasts the agent, whose restart must change no Service.
   public var hasKubeProxy = false
+  /// It outlasts the agent too. `nil` if the agent or the CRD is of a release without this field.
+  public var translation: ClusterIPTranslation?
+  /// The Pod addresses that the agent does not use until the spec has a copy of their entries.
+  public var reusedAddresses: [String] = []
 
   public init(generation: Int64?, unserved: [String: String] = [:], readsTables: Bool = true) {
     self.readsTables = readsTables && generation != nil
@@ -27,6 +32,8 @@ public struct NodeAcknowledgement: Hashable, Sendable {
       generation: generation, readsTables: network.status["tableGeneration"]?.integer == generation)
     if readsTables, network.status["probes"]?.members != nil { probes = network.status["probes"] }
     hasKubeProxy = network.status["kubeProxy"] == true
+    translation = network.status["translation"]?.string.map { .init(rawValue: $0) ?? .unknown }
+    reusedAddresses = network.status["reusedAddresses"]?.array?.compactMap(\.string) ?? []
     for entry in network.status["unserved"]?.array ?? [] {
       if let slice = entry["slice"]?.string { unserved[slice] = entry["reason"]?.string ?? "" }
     }
@@ -42,6 +49,8 @@ public struct NodeAcknowledgement: Hashable, Sendable {
       "tableGeneration": generation.flatMap { readsTables ? .integer($0) : nil } ?? .null,
       "unserved": entries.isEmpty ? .null : .array(entries), "probes": probes ?? .null,
       "kubeProxy": hasKubeProxy ? true : .null,
+      "translation": translation.map { .string($0.rawValue) } ?? .null,
+      "reusedAddresses": reusedAddresses.isEmpty ? .null : .array(reusedAddresses.map(JSON.string)),
     ]
   }
 
