@@ -58,7 +58,12 @@ import Testing
   }
 
   @Test func theReasonSaysSo() throws {
-    #expect(try select("b", "c").summary == ["c 100% (remote)", "b 0% (its peers are not heard)"])
-    #expect(try select("b").summary == ["b 100% (remote, last resort: its peers are not heard)"])
+    #expect(
+      try select("b", "c").evenSplit.summary == [
+        "c 100% (remote)", "b 0% (its peers are not heard)",
+      ])
+    #expect(
+      try select("b").evenSplit.summary == ["b 100% (remote, last resort: its peers are not heard)"]
+    )
   }
 }

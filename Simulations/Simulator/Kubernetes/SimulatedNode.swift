@@ -178,6 +178,7 @@ final class SimulatedNode {
     site.after(site.delay(upTo: .milliseconds(100))) { [self] in
       var acknowledgement = NodeAcknowledgement(generation: applied?.generation)
       acknowledgement.hasKubeProxy = findsKubeProxy
+      acknowledgement.translation = findsKubeProxy ? .afterAgent : .unknown
       if !prober.results.outcomes.isEmpty { acknowledgement.probes = prober.results.json }
       server.patch(network, ["status": acknowledgement.patch])
       site.after(.milliseconds(400), done)

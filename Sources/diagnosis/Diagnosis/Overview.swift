@@ -1,4 +1,4 @@
-public import Slices
+internal import Slices
 
 /// The answer to `GET /v1/overview`: the parts of the dashboard that have to be current, in a form that is cheap to poll.
 public struct Overview: Codable, Hashable, Sendable {
@@ -7,6 +7,8 @@ public struct Overview: Codable, Hashable, Sendable {
     public var name: String
     /// The numbers of ready endpoints and of all endpoints, by exporting cluster.
     public var endpoints: [String: [Int]]
+    /// The shares of this cluster's new connections, as in `APIService.traffic`; `nil` from earlier releases.
+    public var traffic: [String]?
   }
 
   public struct Change: Codable, Hashable, Sendable {
@@ -34,14 +36,15 @@ public struct Overview: Codable, Hashable, Sendable {
   public init() {}
 
   /// Returns the services of the slices that a cluster takes part in.
-  public static func services(_ view: ClustersetView, cluster: String) -> [Service] {
-    view.slices(of: cluster).flatMap { slice in
+  public static func services(_ local: ClusterCondition) -> [Service] {
+    local.view.slices(of: local.cluster).flatMap { slice in
       slice.services.map { service in
         let counts = service.exports.map {
           ($0.cluster, [$0.endpoints.count(where: \.ready), $0.endpoints.count])
         }
         return Service(
-          name: "\(slice.name)/\(service.service)", endpoints: Dictionary(counts) { $1 })
+          name: "\(slice.name)/\(service.service)", endpoints: Dictionary(counts) { $1 },
+          traffic: local.split(of: service, in: slice, isOrdinary: true).summary)
       }
     }
   }

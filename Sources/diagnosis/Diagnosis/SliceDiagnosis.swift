@@ -5,8 +5,14 @@ public import Slices
 public enum SliceDiagnosis {
   /// Returns the attributed findings that every peer can see, so that only the asked peer reports them.
   public static func common(_ view: ClustersetView) -> [Finding] {
-    var out = view.drained.map {
-      Finding(.clusterDrained, "cluster/\($0)", "it gets no new connections").attributed(to: $0)
+    var out = view.drained.map { cluster in
+      let isKept = view.slices(of: cluster).flatMap(\.exports).contains {
+        $0.cluster == cluster && $0.obstacle != nil
+      }
+      let message =
+        "it gets no new connections"
+        + (isKept ? " from other clusters; some of its own clients stay" : "")
+      return Finding(.clusterDrained, "cluster/\(cluster)", message).attributed(to: cluster)
     }
     for slice in view.slices.values {
       for member in slice.members where view.clusters[member.cluster]?.info == nil {

@@ -180,13 +180,13 @@ public struct Operator: Sendable {
     if let objects {
       let observation = complete(observation, objects, &local)
       completed = observation
-      describeServices(objects, observation, now: now.wall, in: &local)
-      replicas.complete(
-        &local, services, observation.view, objects, changed: changed, effects: &effects)
       // The addresses in an outdated slice are adopted when its definition arrives.
       nodes.describe(
         objects, changed: changed, mayWrite: leadership.mayWrite && inheritance.outdated.isEmpty,
         in: &local)
+      describeServices(objects, observation, now: now.wall, in: &local)
+      replicas.complete(
+        &local, services, observation.view, objects, changed: changed, effects: &effects)
       local.deployments = spreads.workloads(
         observation.view, objects, changed: changed, namespaces: services.namespaces,
         effects: &effects)
@@ -246,6 +246,9 @@ public struct Operator: Sendable {
     _ objects: ClusterObjects, _ observation: Observation, now: WallTime,
     in local: inout LocalCluster
   ) {
+    services.inputs.set(\.hasKubeProxy, to: nodes.hasKubeProxy)
+    services.inputs.set(\.translation, to: nodes.translation)
+    services.inputs.set(\.allAgentsReport, to: nodes.allAgentsReport)
     services.observe(changed, in: objects, observation.view, observation.change, now: now)
     let exports = services.readExports(objects, observation.view)
     local.services = exports.services
@@ -282,7 +285,6 @@ public struct Operator: Sendable {
       !nodes.hasOlderAgents && objects.isServed(.nodeTables)
       && home?.annotations[ObjectNames.nodeCopies] == nil
     services.inputs.set(\.allAgentsReadTables, to: readTables)
-    services.inputs.set(\.hasKubeProxy, to: nodes.hasKubeProxy)
     spreads.giveNotice(
       of: plan.scaleOrders, objects, mayWrite: leadership.mayWrite, now: now.instant)
     let departing = spreads.departures.services(now: now.instant)

@@ -25,6 +25,13 @@ extension PlanBuilder {
         on: manifest.members.map(\.cluster), without: setting.ability, setting.lack)
       notes += found
     }
+    let policies = manifest.traffic.policies
+    let concerned = manifest.members.map(\.cluster).filter { cluster in
+      policies.contains { !$0.weights.isEmpty || $0.excludes(cluster) }
+    }
+    notes += warnings(
+      on: concerned, without: .exactPolicies,
+      "rounds weights to whole endpoints, and can give clients local Pods that an order leaves out")
   }
 
   /// Returns a warning for each cluster that has joined and is not known to have the ability.

@@ -76,7 +76,8 @@ public struct SlicePlan: Hashable, Sendable {
     var placed = manifest
     placed.members = members
     builder.notes += placed.roomWarnings(in: source) + manifest.outsideWarnings(in: source)
-    builder.notes += RuleNames(manifest, in: source).warnings
+    builder.notes +=
+      manifest.deliveryWarnings(in: source) + RuleNames(manifest, in: source).warnings
     for member in members {
       builder.put(
         member, at: .member(slice: name, cluster: member.cluster), evenIfDefault: true)

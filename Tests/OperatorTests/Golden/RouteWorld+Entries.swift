@@ -31,7 +31,7 @@ extension RouteWorld {
     for (service, routes) in world.peer.core.routes {
       guard let decision = routes.ordinary else { continue }
       out["\(service.name): explain"] = [
-        (decision.selection?.summary ?? []).joined(separator: "; ")
+        (decision.split?.summary ?? []).joined(separator: "; ")
           + (decision.isNodeLocal ? "node-local" : "") + (decision.hasOpenDoor ? "; open door" : "")
       ]
     }

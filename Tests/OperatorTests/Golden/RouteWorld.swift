@@ -34,6 +34,8 @@ struct RouteWorld {
   var world: NodeWorld
   let platform: Platform
   let kinds: [Kind]
+  /// What the agents report.
+  private var translation: ClusterIPTranslation?
 
   private static let types: Set<ResourceType> = [
     .nodeNetworks, .nodeTables, .services, .endpointSlices, .serviceImports, .serviceExports,
@@ -41,6 +43,10 @@ struct RouteWorld {
 
   init(_ platform: Platform, _ kinds: [Kind]) throws {
     (self.platform, self.kinds) = (platform, kinds)
+    let reports: [Platform: ClusterIPTranslation?] = [
+      .olderAgents: nil, .cilium: .withoutKubeProxy, .gateways: .unknown,
+    ]
+    translation = reports[platform] ?? .afterAgent
     let overlay: SliceOverlay =
       platform == .noOverlay ? .none : platform == .podOverlay ? .pod : .service
     world = try NodeWorld(overlay: overlay, cidr: overlay == .none ? "" : "10.11.0.0/16")
@@ -184,6 +190,19 @@ struct RouteWorld {
     ])
   }
 
+  /// Lets the agents report another result of their probes.
+  mutating func report(_ translation: ClusterIPTranslation?) {
+    self.translation = translation
+    for network in world.objects.all(.nodeNetworks) { acknowledge(network) }
+  }
+
+  private mutating func acknowledge(_ network: KubernetesObject) {
+    var status = NodeAcknowledgement(generation: network.generation)
+    status.hasKubeProxy = platform != .withoutKubeProxy && translation ?? .unknown <= .afterAgent
+    status.translation = translation
+    world.setStatus(status.patch, of: network.name)
+  }
+
   /// Runs passes until nothing is written, and again after some seconds.
   mutating func settle(for seconds: Int = 0) throws {
     while try pass(after: .milliseconds(100)) {}
@@ -200,9 +219,7 @@ struct RouteWorld {
       try world.carryOut(action)
       guard var object = world.objects[action.id] else { continue }
       if action.id.type == .nodeNetworks {
-        var status = NodeAcknowledgement(generation: object.generation)
-        status.hasKubeProxy = platform != .withoutKubeProxy && platform != .cilium
-        world.setStatus(status.patch, of: object.name)
+        acknowledge(object)
       } else if object.spec["clusterIP"] == "10.96.1.1" {
         let address = JSON.string("10.97.0.\(StableHash.of(object.name) % 250 + 1)")
         object.json["spec"]?["clusterIP"] = address

@@ -113,6 +113,8 @@ public struct DrainPlan: Hashable, Sendable {
   private var absent: [String] = []
   /// The warnings about outside clients that the drain does not move.
   private var stranded: [String] = []
+  /// The warnings about clients whose policy has no other cluster, and about those that stay with the cluster's Pods.
+  private var unmoved: [String] = []
   /// The spreads with replicas in the cluster, ascending.
   public var spreads: [SpreadDrain] = []
   /// The end of the drain, in milliseconds since 1970; 0: at once.
@@ -148,12 +150,41 @@ public struct DrainPlan: Hashable, Sendable {
       stranded += slice.exports.filter {
         $0.cluster == cluster && $0.strandsOutsideClients(under: slice.traffic)
       }.map(\.strandingWarning)
+      unmoved += slice.services.flatMap { warnings(about: $0, in: slice, view, down: down) }
       let moving = spreads.filter { $0.slice == slice.name && $0.isMoving }
       let namespaces = Set(moving.map(\.deployment.namespace))
       awaitingReplicas.formUnion(
         slice.services.filter { namespaces.contains($0.service.namespace) }
           .map { "\(slice.name)/\($0.service)" })
     }
+  }
+
+  private func warnings(
+    about service: ServiceImport, in slice: SliceView, _ view: ClustersetView, down: Set<String>
+  ) -> [String] {
+    guard let export = service.export(of: cluster), export.endpoints.contains(where: \.ready) else {
+      return []
+    }
+    let name = "\(slice.name)/\(service.service)"
+    let staying = export.obstacle.map { [$0.warning(about: service.service, in: cluster)] } ?? []
+    guard !orphans.contains(name), slice.traffic.policy(for: service) != nil else { return staying }
+    let members = slice.members.filter { $0.isActive && !$0.namespaces.isEmpty }.map(\.cluster)
+    let cut = members.filter { client in
+      var state = Reachability(
+        local: client, reachable: Set(service.clusters).subtracting(down),
+        drained: view.drained.subtracting([cluster]))
+      (state.zone, state.region) = view.neighbourhood(of: client)
+      guard !EndpointSelection(service, in: slice, reachability: state).shares.isEmpty else {
+        return false
+      }
+      state.drained.insert(cluster)
+      return EndpointSelection(service, in: slice, reachability: state).shares.isEmpty
+    }
+    guard !cut.isEmpty else { return staying }
+    let clients = cut.prefix(Self.shownOrphans).joined(separator: ", ")
+    return [
+      "\(name) has no other cluster in its traffic policy: it will stop answering the clients in \(clients)"
+    ] + staying
   }
 
   /// Services of which no other cluster in use has a ready endpoint that answers.
@@ -194,8 +225,11 @@ public struct DrainPlan: Hashable, Sendable {
     if orphans.count > Self.shownOrphans {
       out += "\(style(.warning, "! and \(orphans.count - Self.shownOrphans) more"))\n"
     }
-    for warning in stranded.prefix(Self.shownOrphans) {
+    for warning in stranded.prefix(Self.shownOrphans) + unmoved.prefix(Self.shownOrphans) {
       out += "\(style(.warning, "! \(warning)"))\n"
+    }
+    if unmoved.count > Self.shownOrphans {
+      out += "\(style(.warning, "! and \(unmoved.count - Self.shownOrphans) more"))\n"
     }
     for shortage in spreads.compactMap(\.shortage).prefix(Self.shownOrphans) {
       out += "\(style(.warning, "! \(shortage); the rest stay in \(cluster), without traffic"))\n"

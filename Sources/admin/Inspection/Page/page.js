@@ -148,7 +148,7 @@ function services() {
     if (state === "drained" || Object.hasOwn(own.tunnels, cluster)) return state === "drained" ? state : "";
     return own.down.includes(cluster) || state !== "alive" ? "unreachable" : "";
   };
-  const all = data.overview.services.map(({name, endpoints}) => {
+  const all = data.overview.services.map(({name, endpoints, traffic: shares}) => {
     const places = Object.entries(endpoints).map(([cluster, [ready, total]]) => {
       const isStale = data.overview.clusters[cluster] === "unreachable";
       return {
@@ -156,16 +156,18 @@ function services() {
         tone: !ready || obstacle(cluster) ? "error" : ready < total || isStale ? "warning" : "alive"};
     });
     const usable = places.filter(place => place.tone !== "error");
-    const health = !usable.length ? 0 : usable.every(place => place.isStale) ? 1 : places.every(place => place.tone === "alive") ? 3 : 2;
-    return {name, places, health, bits: traffic.get(name) ?? 0};
+    // A policy can leave out a ready cluster, and a drained one can keep its own clients. Earlier releases send no shares.
+    const isServed = shares ? shares.some(share => !/^\S+ 0% /.test(share)) : usable.length > 0;
+    const health = !isServed ? 0 : usable.length && usable.every(place => place.isStale) ? 1 : places.every(place => place.tone === "alive") ? 3 : 2;
+    return {name, places, health, shares, bits: traffic.get(name) ?? 0};
   });
   const found = all.filter(service => service.name.includes($("filter").value.trim().toLowerCase()))
     .sort((a, b) => a.health - b.health || b.bits - a.bits);
   show("shown", `${Math.min(found.length, SHOWN_SERVICES)} of ${all.length}; problems first, then by traffic`);
-  table("services", ["Slice/namespace/name", "Endpoints", "Ready in each cluster", "Traffic"],
-    found.slice(0, SHOWN_SERVICES).map(({name, places, health, bits}) => [
+  table("services", ["Slice/namespace/name", "Endpoints", "Ready in each cluster", "Traffic", "New connections go to"],
+    found.slice(0, SHOWN_SERVICES).map(({name, places, health, shares, bits}) => [
       serviceButton(name), toned(["error", "warning", "warning", "alive"][health], ["none usable", "unknown", "some usable", "all ready"][health]),
-      places.map(place => toned(place.tone, place.text)), rate(bits)]), "No services.");
+      places.map(place => toned(place.tone, place.text)), rate(bits), shares?.join("; ") ?? ""]), "No services.");
   return all.filter(service => service.health === 0).length;
 }
 

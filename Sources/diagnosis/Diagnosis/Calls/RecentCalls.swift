@@ -25,8 +25,8 @@ extension ClusterCondition {
       guard words.count == 3, let slice = view.slices[words[0]],
         let service = slice.service(ServiceName(namespace: words[1], name: words[2]))
       else { return calls }
-      let choices = [true, false].map { selection(of: service, in: slice, isOrdinary: $0) }
-      let share = choices.flatMap(\.shares).first { $0.cluster == calls.to }
+      let choices = [true, false].map { split(of: service, in: slice, isOrdinary: $0) }
+      let share = choices.flatMap(\.parts).first { $0.cluster == calls.to && $0.fraction > 0 }
       var out = calls
       out.reason = share?.reason ?? "not chosen now: an earlier choice, or called by address"
       return out

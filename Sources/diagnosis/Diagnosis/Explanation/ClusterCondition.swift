@@ -89,4 +89,15 @@ public struct ClusterCondition: Sendable {
     return (isOrdinary ? routes?.ordinary?.selection : nil) ?? routes?.overall
       ?? EndpointSelection(service, in: slice, reachability: reachability(in: slice))
   }
+
+  /// Returns the shares that the clients of a name get.
+  ///
+  /// - Parameter isOrdinary: true for the ordinary name, if the service has one that spans the slice.
+  public func split(of service: ServiceImport, in slice: SliceView, isOrdinary: Bool)
+    -> TrafficSplit
+  {
+    let routes = services?.routes(service.service).flatMap { $0.slice == slice.name ? $0 : nil }
+    return (isOrdinary ? routes?.ordinary?.split : nil) ?? routes?.split
+      ?? selection(of: service, in: slice).evenSplit
+  }
 }

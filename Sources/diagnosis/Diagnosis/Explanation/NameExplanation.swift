@@ -41,8 +41,12 @@ extension Explanation {
       explain(ordinary, of: known, local)
       for found in local.warnings(about: ordinary.service)
       where !(found.isNotSpanning && endsAtLocalService) {
+        let isPolicy = found.code == "PolicyNotApplied"
         add(
-          .warning, "the Service serves all of its clients", found.message,
+          .warning,
+          isPolicy
+            ? "the name follows the traffic policy" : "the Service serves all of its clients",
+          found.message,
           fix: "See \(found.code) in docs/reference/events.md.")
       }
     } else if let known, known.copy == nil, Self.isMisspelled(name, of: known, local) {
@@ -230,17 +234,18 @@ extension Explanation {
     }
     explainNamespace(of: imported, in: slice, local)
     let selection = local.selection(of: imported, in: slice, isOrdinary: isOrdinary)
-    let works = !selection.clusters.isEmpty
+    let split = local.split(of: imported, in: slice, isOrdinary: isOrdinary)
+    let works = !split.clusters.isEmpty
     for export in imported.exports {
       explain(export, slice, local, missing: works ? .warning : .failed)
     }
-    explainAccess(to: imported, at: selection.clusters, in: slice, from: local.cluster)
+    explainAccess(to: imported, at: split.clusters, in: slice, from: local.cluster)
     // The traffic policy's shares are not those of such a Service.
     if works, endsAtLocalService { return explainOwnEndpoints(of: imported, local) }
     let clients = local.warnings(about: service).isEmpty ? "" : "for Pods of the slice: "
     let detail =
       works
-      ? clients + selection.summary.joined(separator: "; ")
+      ? clients + split.summary.joined(separator: "; ")
         + (selection.keptLast ? ", although no exporter can be reached" : "")
       : "no cluster qualifies"
     add(
@@ -248,6 +253,15 @@ extension Explanation {
       fix:
         "At least one cluster has to pass all steps above, and to be in the service's traffic policy."
     )
+    guard !isOrdinary, case let ordinary = local.split(of: imported, in: slice, isOrdinary: true),
+      ordinary.differs(from: split)
+    else { return }
+    let warning = local.warnings(about: service).first { $0.code == "PolicyNotApplied" }
+    let shares = ordinary.clusters.isEmpty ? "none" : ordinary.summary.joined(separator: "; ")
+    add(
+      warning == nil ? .passed : .warning,
+      "the name \(service.name).\(service.namespace) has other shares",
+      shares, fix: warning?.message ?? "")
   }
 
   /// Adds the last step for a Service that cannot count on other clusters. Only an export shows its endpoints.

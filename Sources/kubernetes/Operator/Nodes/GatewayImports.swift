@@ -22,6 +22,7 @@ struct GatewayImport: Hashable, Sendable {
   /// The selected endpoints of other clusters, ascending.
   var targets: [IPEndpoint]
   var sessions: Sessions
+  var weights = ClusterWeights()
 
   /// Returns the entry of a NodeNetwork.
   ///
@@ -30,6 +31,7 @@ struct GatewayImport: Hashable, Sendable {
     var out = SlicePart.Import(
       port: number, transport: key.transport, targets: targets, sessions: sessions)
     (out.service, out.servicePort) = (key.service, key.port)
+    out.weights = weights
     return out
   }
 
@@ -43,7 +45,7 @@ struct GatewayImport: Hashable, Sendable {
         guard let service = entry.service, let port = entry.servicePort else { continue }
         out[entry.port] = GatewayImport(
           key: Key(slice: slice.name, service: service, transport: entry.transport, port: port),
-          targets: entry.targets, sessions: entry.sessions)
+          targets: entry.targets, sessions: entry.sessions, weights: entry.weights)
       }
     }
     return out

@@ -96,6 +96,7 @@ struct GatewayPath: PathPlanner {
   func complete(_ part: inout SlicePart, at place: String) {
     let ranges = [part.cidr, part.ipv6Cidr?.embedding(part.cidr)].compactMap { $0 }
     (part.imports, part.expectsSources) = (imports.all(of: part.name, within: ranges), false)
+    part.outsiders = []
   }
 
   func complete(_ spec: inout NodeNetworkSpec?, at place: String) {

@@ -82,6 +82,8 @@ public struct NodeNetworkPlanner: Sendable {
   /// True if a node agent is of an earlier release.
   var hasOlderAgents: Bool { !layout.pods.olderAgents.isEmpty }
   var hasKubeProxy: Bool { written.hasKubeProxy }
+  var translation: ClusterIPTranslation? { written.translation }
+  var allAgentsReport: Bool { written.allAgentsReport }
 
   /// The outstanding requests for NodeTables.
   var tableActions: TableActions { isStale ? TableActions() : path.actions }
@@ -274,6 +276,11 @@ public struct NodeNetworkPlanner: Sendable {
         underlay: underlay, slices: withOutdatedParts(parts, at: place, underlay, pods))
     }
     path.complete(&spec, at: place)
+    if spec?.gateway == nil, let status = pass.objects[id].map(NodeAcknowledgement.init),
+      status.translation != nil
+    {
+      spec?.confirmedAddresses = status.reusedAddresses
+    }
     let desired = spec.map {
       DesiredObject(.nodeNetworks, id.key, ["spec": $0.json], owner: path.owner(of: id.key))
     }
@@ -326,6 +333,14 @@ public struct NodeNetworkPlanner: Sendable {
     let callers = pods.filter { !$0.pod.isOptedOut }
     var count = addSources(
       callers.filter { !named.waiting.contains($0.key) }.map(\.pod), of: slice, to: &part)
+    if written.translation != nil,
+      slice.traffic.policies.contains(where: { $0.excludes(layout.cluster) })
+    {
+      let others = all.filter {
+        layout.namespaces[$0.key.namespace] != slice.name || $0.pod.isOptedOut
+      }
+      part.outsiders = others.filter { !$0.pod.usesHostNetwork }.flatMap(\.pod.addresses).sorted()
+    }
     if part.overlay == .pod { count.linked = callers.count { !$0.pod.usesHostNetwork } }
     counts[place]?[slice.name] = count
     if part.overlay == .pod {

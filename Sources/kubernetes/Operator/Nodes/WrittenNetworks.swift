@@ -14,6 +14,23 @@ struct WrittenNetworks: Sendable {
   /// The nodes whose agent has found kube-proxy in use, and those whose agent has not.
   private var proxied: Set<String> = []
   private var unproxied: Set<String> = []
+  /// What each agent has measured, and the agents that do not report that.
+  private var translations: [ClusterIPTranslation: Set<String>] = [:]
+  private var unreported: Set<String> = []
+
+  /// The least that any node can do; `nil` if no agent reports it.
+  ///
+  /// The CRDs are upgraded together, and the API server refuses a field that its schema lacks. So a report also shows that
+  /// the CRDs have the other fields of this release.
+  var translation: ClusterIPTranslation? {
+    // A node that has just booted may lack kube-proxy's rules.
+    let (with, without) = (
+      translations[.beforeAgent]?.count ?? 0, translations[.withoutKubeProxy]?.count ?? 0
+    )
+    return with >= max(1, without)
+      ? .beforeAgent : translations.filter { !$0.value.isEmpty }.keys.max()
+  }
+  var allAgentsReport: Bool { unreported.isEmpty }
 
   /// True if at least half of the agents find kube-proxy in use. A node that has just booted can say either.
   var hasKubeProxy: Bool { proxied.count >= max(1, unproxied.count) }
@@ -34,17 +51,25 @@ struct WrittenNetworks: Sendable {
       count(old ?? [], by: -1)
       count(new ?? [], by: 1)
       if Self.addresses(in: old) != Self.addresses(in: new) { hasMoved = true }
-      if network?.acknowledgement.unserved.isEmpty == false {
+      let status = network?.acknowledgement
+      if status?.unserved.isEmpty == false {
         failing.insert(key.name)
       } else {
         failing.remove(key.name)
       }
       proxied.remove(key.name)
       unproxied.remove(key.name)
-      if network?.acknowledgement.hasKubeProxy == true {
+      if status?.hasKubeProxy == true {
         proxied.insert(key.name)
-      } else if network?.acknowledgement.generation != nil {
+      } else if status?.generation != nil {
         unproxied.insert(key.name)
+      }
+      unreported.remove(key.name)
+      for kind in ClusterIPTranslation.allCases { translations[kind]?.remove(key.name) }
+      if let kind = status?.translation {
+        translations[kind, default: []].insert(key.name)
+      } else if status?.generation != nil {
+        unreported.insert(key.name)
       }
     }
     return hasMoved

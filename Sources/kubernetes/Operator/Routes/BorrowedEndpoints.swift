@@ -61,7 +61,7 @@ struct BorrowedEndpoints {
       add(targets(.successors, of: route), index, as: listing)
     }
     // Cilium has no flows to keep, and some of its releases choose any endpoint that serves (`ParseEndpointSliceV1`).
-    guard route.port.transport == .udp, gateways == nil, !borrower.platform.isProxyReplaced else {
+    guard route.port.transport == .udp, gateways == nil, !borrower.platform.translatesFirst else {
       return
     }
     let holders = route.targets(.sessionHolders)
@@ -77,7 +77,7 @@ struct BorrowedEndpoints {
     // kube-proxy moves a flow of datagrams only when its endpoint stops serving, so the flow would never return.
     if borrower.ports.contains(where: { $0.transport == .udp }) { return false }
     // Cilium routes by zone only if every endpoint has a hint (cilium/cilium, `DefaultSelectBackends`).
-    return borrower.service.trafficDistribution == nil || !borrower.platform.isProxyReplaced
+    return borrower.service.trafficDistribution == nil || !borrower.platform.translatesFirst
   }
 
   private func targets(_ role: Route.Role, of route: Route) -> [IPEndpoint] {

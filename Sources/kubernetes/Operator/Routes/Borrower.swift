@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// A user's Service or a stand-in that gets the endpoints of other clusters, with the facts that decide its `Delivery`.
@@ -7,23 +8,54 @@ struct Borrower {
   /// What the cluster and the Service's namespace are like.
   struct Platform {
     var path: RemotePath
-    /// True if Cilium translates ClusterIPs, which it does before a node agent sees the packet.
-    var isProxyReplaced: Bool
+    var translation: ClusterIPTranslation
     /// True if the namespace has the slice's label. Feeds pass on only the diversions and doors of such namespaces.
     var isLabelled: Bool
-    var hasIstio: Bool
+    /// Whether the Service's namespace has a service mesh, and whether any namespace of the slice has one.
+    var hasMesh: Bool
+    var isSliceMeshed: Bool
     var allAgentsReadTables: Bool
     var hasKubeProxy: Bool
+    /// True if the CRDs have exclusive diversions.
+    var mayExclude: Bool
+
+    /// True if another program translates ClusterIPs before a node agent sees the packet.
+    var translatesFirst: Bool { translation > .afterAgent }
+    /// True if feeds pass diversions on, and nodes see the ClusterIPs.
+    var agentsDivert: Bool { path == .nodes && !translatesFirst && isLabelled }
+    /// True if diversions also reach the Pods of the Service's own namespace.
+    var divertsClients: Bool { agentsDivert && !hasMesh }
 
     init(_ slice: SliceView, _ reader: ServiceReader) {
-      let key = ObjectKey(namespace: ClusterDNSPlanner.namespace, name: "cilium-config")
-      let mode = reader[ObjectID(.configMaps, key)]?.json.at("data", "kube-proxy-replacement")
-      let labels = reader.namespace?.labels ?? [:]
       path = RemotePath(slice, reader.configuration.dataPath)
-      isProxyReplaced = mode == "true" || mode == "strict"
-      isLabelled = labels[ObjectNames.slice] == slice.name
-      hasIstio = labels["istio-injection"] == "enabled" || labels["istio.io/rev"] != nil
+      (translation, mayExclude) = (reader.translation ?? .unknown, reader.translation != nil)
+      // Gateways and older agents measure nothing, and rules that kube-proxy has left behind hide that it is replaced.
+      if translation != .afterAgent {
+        let key = ObjectKey(namespace: ClusterDNSPlanner.namespace, name: "cilium-config")
+        let mode = reader[ObjectID(.configMaps, key)]?.json.at("data", "kube-proxy-replacement")
+        if mode == "true" || mode == "strict" { translation = .withoutKubeProxy }
+      }
+      isLabelled = reader.namespace?.labels[ObjectNames.slice] == slice.name
+      hasMesh = reader.namespace?.hasMesh == true
+      isSliceMeshed = reader.meshedSlices.contains(slice.name)
       (allAgentsReadTables, hasKubeProxy) = (reader.allAgentsReadTables, reader.hasKubeProxy)
+    }
+
+    /// Returns what keeps the policy from moving a Service's clients away from its own Pods.
+    func obstacle(for service: K8s.Service, _ reader: ServiceReader) -> PolicyObstacle? {
+      let wishes = [
+        service.annotations[ObjectNames.span], reader.namespace?.labels[ObjectNames.span],
+      ]
+      if wishes.contains("false") || service.internalTrafficPolicy == "Local" {
+        return .localService
+      }
+      if service.isHeadless { return .headless }
+      return switch path {
+      case .direct: .noOverlay
+      case .gateways: .noAgents
+      case .nodes:
+        !isLabelled ? .unlabelled : translatesFirst ? .translatedFirst : isSliceMeshed ? .mesh : nil
+      }
     }
   }
 
@@ -96,7 +128,12 @@ struct Borrower {
     door = FrontDoor(of: service, in: slice, on: platform)
     delivery = Delivery(
       service, on: platform, hasDoor: door == .open,
-      hasOwnPods: pods.allSatisfy { $0.state != .none })
+      pods: pods.map(\.state))
+  }
+
+  /// The plan of a stand-in has no address, so that of the present Service counts.
+  var clusterIPs: [IPAddress] {
+    (service.isStandIn ? reader.get(K8s.Service.self, reader.key) : service)?.clusterIPs ?? []
   }
 
   var affinitySeconds: Int? { service.clientIPAffinitySeconds }
@@ -114,5 +151,15 @@ struct Borrower {
       for (address, endpoint) in out where endpoint.isTerminating { out[address]?.ready = true }
     }
     return out.values.sorted { $0.address < $1.address }
+  }
+}
+
+extension K8s.Namespace {
+  /// True with Istio's sidecars or its ambient mode. Their proxies call ready endpoints instead of the ClusterIP
+  /// (istio/istio, `pilot/pkg/serviceregistry/ambient/workloads.go`).
+  var hasMesh: Bool {
+    let labels = labels
+    return labels["istio-injection"] == "enabled" || labels["istio.io/rev"] != nil
+      || labels["istio.io/dataplane-mode"] == "ambient"
   }
 }

@@ -11,7 +11,10 @@ enum Delivery: Equatable, Sendable {
   case diverted
   /// The same in a cluster with older manifests, which has no `ReserveKeeper`.
   case divertedByOlderAgents
-  /// Diversions do not reach the clients: the cluster has no agents, Cilium or Istio chooses first, or the namespace has no label.
+  /// The same while all own Pods terminate, and another namespace of the slice has a mesh, which uses only ready endpoints.
+  case leavingWithMesh
+  /// Diversions do not reach the clients: the cluster has no agents, the network plugin or a mesh chooses first, or the
+  /// namespace has no label.
   case proxyOnly
   /// The Service has outside clients, which cannot reach other clusters.
   case exposed
@@ -87,6 +90,10 @@ enum Delivery: Equatable, Sendable {
       Rules(
         chooser: .proxy, readers: .nobody, selected: reserve, successor: reserve,
         lastResort: withheld, yieldsTo: .serving)
+    case .leavingWithMesh:
+      Rules(
+        chooser: .proxy, readers: .meshes, selected: .init(.dormant, .ready), successor: dormant,
+        lastResort: dormant, yieldsTo: .serving)
     case .proxyOnly:
       Rules(
         chooser: .proxy, readers: .nobody, selected: .init(.serving, .ready), successor: reserve,
@@ -120,16 +127,18 @@ enum Delivery: Equatable, Sendable {
 
   /// Classifies a Service.
   ///
-  /// - Parameter hasOwnPods: true if an own Pod serves each port.
-  init(_ service: K8s.Service, on platform: Borrower.Platform, hasDoor: Bool, hasOwnPods: Bool) {
+  /// - Parameter pods: the state of its own Pods, for each port.
+  init(
+    _ service: K8s.Service, on platform: Borrower.Platform, hasDoor: Bool,
+    pods: [Borrower.Pods.State]
+  ) {
+    let hasOwnPods = !pods.contains(.none)
     let asksToSpan =
       service.annotations[ObjectNames.span] == "true" && !service.isReachedFromOutside
     let isSpanning = platform.path == .direct ? !service.hasDirectBalancer : hasDoor || asksToSpan
-    let agentsDivert = platform.path == .nodes && !platform.isProxyReplaced && platform.isLabelled
-    // Istio's proxies call ready endpoints instead of the ClusterIP.
-    let isDiverted = agentsDivert && !platform.hasIstio
+    let isDiverted = platform.divertsClients
     // A program in kube-proxy's place obeys the same label, and needs the endpoints for lack of diversions.
-    let mayHide = agentsDivert && platform.allAgentsReadTables && platform.hasKubeProxy
+    let mayHide = platform.agentsDivert && platform.allAgentsReadTables && platform.hasKubeProxy
     self =
       if service.isHeadless {
         .dns(isSpanning: isSpanning)
@@ -137,6 +146,10 @@ enum Delivery: Equatable, Sendable {
         .nodeLocal
       } else if !isSpanning, service.isReachedFromOutside {
         .exposed
+      } else if !isSpanning, isDiverted, mayHide, platform.isSliceMeshed, hasOwnPods,
+        pods.contains(.terminating)
+      {
+        .leavingWithMesh
       } else if !isSpanning {
         !isDiverted ? .proxyOnly : platform.allAgentsReadTables ? .diverted : .divertedByOlderAgents
       } else if platform.path == .direct || hasDoor {

@@ -24,15 +24,15 @@ struct Diversion: Hashable, Sendable {
   /// evenly; 0 if kube-proxy's split is right already.
   ///
   /// - Parameters:
-  ///   - selected: the numbers of endpoints that the policy selects.
+  ///   - selected: the loads that the policy asks for, in any unit.
   ///   - listed: the numbers of ready endpoints that kube-proxy sees.
-  static func permille(selected: (local: Int, remote: Int), listed: (local: Int, remote: Int))
+  static func permille(selected: (local: Double, remote: Double), listed: (local: Int, remote: Int))
     -> Int
   {
     guard selected.remote > 0, listed.local > 0 else { return 0 }
-    let kept = 1000 * selected.local * (listed.local + listed.remote)
-    let divisor = (selected.local + selected.remote) * listed.local
-    return max(0, 1000 - (kept + divisor / 2) / divisor)
+    let kept = 1000 * selected.local * Double(listed.local + listed.remote)
+    let divisor = (selected.local + selected.remote) * Double(listed.local)
+    return max(0, 1000 - Int((kept / divisor).rounded()))
   }
 }
 
@@ -40,19 +40,16 @@ extension Borrower {
   /// Returns the diversions that carry out the routes of the ordinary name. See `ServiceRoutes`.
   func diversions(for routes: [Route]) -> (current: [Diversion], remoteOnly: [Diversion]) {
     guard platform.path == .nodes, delivery.rules.chooser == .proxy else { return ([], []) }
-    let current = zip(routes, pods).flatMap { route, pods in
-      let share = route.selection.shares.first { $0.cluster == reader.cluster }?.count ?? 0
-      return divert(route, from: pods.targets, keeping: share, to: .selected)
-    }
+    let current = zip(routes, pods).flatMap { divert($0, from: $1.targets, to: .selected) }
     let remoteOnly = zip(routes, pods).filter { $1.state == .ready && mayBypassOwnPods($0) }
-      .flatMap { divert($0, from: $1.targets, keeping: 0, to: .successors) }
+      .flatMap { divert($0, from: $1.targets, to: .successors) }
     return (current, remoteOnly.filter { !$0.isHandover && !$0.rule.targets.isEmpty })
   }
 
   /// A last resort must not get connections that a ready Pod may serve. Neither may a flow of datagrams be diverted, because
   /// kube-proxy brings it back only when the Service's endpoints change.
   private func mayBypassOwnPods(_ route: Route) -> Bool {
-    guard let next = route.selectionWithoutOwnPods else { return false }
+    guard let next = route.selectionWithoutOwnPods, !isExclusive(route) else { return false }
     let isForbidden =
       slice.access.mode == .enforce
       && slice.access.rules(from: reader.cluster, to: imported.service, ports: imported.ports)
@@ -62,33 +59,52 @@ extension Borrower {
       && reader.reachability(in: slice).demoted.isDisjoint(with: next.clusters)
   }
 
-  /// A Service with an affinity always has a diversion, so that nodes know its clients when the shares change. A stand-in
-  /// needs none: it has no Pods, and kube-proxy places all of its clients.
-  ///
-  /// - Parameter share: the number of own endpoints that the policy selects.
-  private func divert(
-    _ route: Route, from own: [IPEndpoint], keeping share: Int, to role: Route.Role
-  ) -> [Diversion] {
+  /// The diversion is in place before the first own Pod is, also at a stand-in, which a user's Service can replace.
+  private func isExclusive(_ route: Route) -> Bool {
+    route.selection.excludesLocal && platform.mayExclude
+  }
+
+  /// Without own Pods, kube-proxy places all clients, unless the order excludes this cluster or it would miss the weights.
+  /// A Service with an affinity always has a diversion, so that nodes know its clients when the shares change.
+  private func divert(_ route: Route, from own: [IPEndpoint], to role: Route.Role) -> [Diversion] {
+    guard let selection = role == .selected ? route.selection : route.selectionWithoutOwnPods else {
+      return []
+    }
+    let (weights, isExclusive) = (route.weights(role, in: slice, reader), isExclusive(route))
+    let isNeeded =
+      isExclusive
+      || (!weights.clusters.isEmpty && selection.wantedSplit.differs(from: selection.evenSplit))
+    guard isNeeded || !service.isPlaceholder else { return [] }
+    let share = selection.shares.first { $0.cluster == reader.cluster }
     let (targets, readers) = (route.targets(role), delivery.rules.readers)
-    let isLasting = affinitySeconds != nil && !service.isStandIn
+    let isLasting = affinitySeconds != nil && (isNeeded || !service.isStandIn)
     let holders = isLasting ? route.targets(.sessionHolders) : []
-    return service.clusterIPs.compactMap { address in
+    return clusterIPs.compactMap { address in
       let far = targets.filter { $0.address.family == address.family }.sorted()
       let near = own.filter { $0.address.family == address.family }
-      guard !far.isEmpty || (isLasting && !near.isEmpty) else { return nil }
+      guard !far.isEmpty || isExclusive || (isLasting && !near.isEmpty) else { return nil }
       let isProxied = readers == .proxy || readers == .allClients
+      let remote = selection.shares.reduce(0.0) { sum, share in
+        let chosen = route.offer(of: share.cluster).map {
+          $0.targets(route.endpoints(role, of: $0))
+        }
+        return sum + share.weight
+          * Double(chosen?.count { $0.address.family == address.family } ?? 0)
+      }
       let permille = Diversion.permille(
-        selected: (share, far.count), listed: (near.count, isProxied ? far.count : 0))
+        selected: (share.map { Double($0.count) * $0.weight } ?? 0, remote),
+        listed: (near.count, isProxied ? far.count : 0))
       let used = near.isEmpty || permille > 0 ? far : []
       let spares = Set(holders.filter { $0.address.family == address.family }).subtracting(used)
-      let rule = NodeDiversion(
+      var rule = NodeDiversion(
         service: imported.service, clusterIP: IPEndpoint(address, port: route.port.port),
-        transport: route.port.transport, permille: near.isEmpty ? 1000 : permille,
+        transport: route.port.transport, permille: near.isEmpty || isExclusive ? 1000 : permille,
         sessions: Sessions(affinitySeconds: affinitySeconds, spares: spares.sorted()),
         targets: used, local: readers == .proxy && !far.isEmpty ? near : [])
+      (rule.weights, rule.isExclusive) = (used.isEmpty ? ClusterWeights() : weights, isExclusive)
       return Diversion(
-        slice: slice.name, rule: rule, isHandover: near.isEmpty,
-        isOnlyForSessions: isLasting && (near.isEmpty || far.isEmpty))
+        slice: slice.name, rule: rule, isHandover: near.isEmpty && !isNeeded,
+        isOnlyForSessions: isLasting && !isNeeded && (near.isEmpty || far.isEmpty))
     }
   }
 }

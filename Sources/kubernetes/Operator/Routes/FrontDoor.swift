@@ -21,8 +21,9 @@ enum FrontDoor: Equatable {
         .refused("this cluster has no node agents")
       } else if !platform.allAgentsReadTables {
         .refused("a node agent or the CRDs are of an earlier release")
-      } else if platform.isProxyReplaced {
-        .refused("Cilium replaces kube-proxy")
+      } else if platform.translation == .withoutKubeProxy {
+        // Calico drops the traffic of a node port for a backend without a route of its own (`felix/bpf-gpl/tc.c`).
+        .refused("Cilium or another network plugin replaces kube-proxy")
       } else if service.hasDirectBalancer {
         .refused("the cloud sends straight to Pods")
       } else if !platform.isLabelled {

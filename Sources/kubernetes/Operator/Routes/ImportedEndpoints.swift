@@ -71,7 +71,8 @@ struct ImportedEndpoints {
       return GatewayImport(
         key: .init(slice: slice.name, service: service.service, transport: transport, port: port),
         targets: targets.sorted(),
-        sessions: Sessions(affinitySeconds: affinity, spares: spares.sorted()))
+        sessions: Sessions(affinitySeconds: affinity, spares: spares.sorted()),
+        weights: route.weights(.selected, in: slice, planner.reader))
     }.sorted { $0.key < $1.key }
   }
 

@@ -73,7 +73,9 @@ struct NodeDiversions: Sendable {
       $0.diversion.slice == slice && (!$0.diversion.isOnlyForSessions || $0.end != nil)
     }
     let most = NodeDiversion.listLength(count: listed.count, room: Self.endpointLimit)
-    return listed.prefix(NodeDiversion.limit).map {
+    let ranked =
+      listed.filter(\.diversion.rule.isExclusive) + listed.filter { !$0.diversion.rule.isExclusive }
+    return ranked.prefix(NodeDiversion.limit).map {
       var copy = $0.diversion.rule.sample(most, for: node)
       copy.sessions = copy.sessions.withoutNewFields
       return copy

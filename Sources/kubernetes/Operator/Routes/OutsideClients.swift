@@ -26,7 +26,7 @@ enum OutsideClients {
     {
       out.append(unserved(by: service))
     }
-    guard !borrowed.addresses.isEmpty else { return out }
+    guard !borrowed.addresses.isEmpty, borrower.delivery != .leavingWithMesh else { return out }
     if rules.readers == .meshes || rules.readers == .proxy {
       let client = rules.readers == .meshes ? "a mesh or an ingress controller" : "any client"
       let note =

@@ -63,6 +63,22 @@ struct Route: Equatable, Sendable {
   func targets(_ role: Role) -> [IPEndpoint] {
     offers.flatMap { $0.targets(endpoints(role, of: $0)) }
   }
+
+  /// Returns the shares of the other clusters in `targets`; none unless the policy weighs several of them.
+  func weights(_ role: Role, in slice: SliceView, _ reader: ServiceReader) -> ClusterWeights {
+    guard let chosen = role == .successors ? selectionWithoutOwnPods : selection, chosen.isWeighted
+    else { return ClusterWeights() }
+    let remote = chosen.wantedSplit.parts.filter { $0.cluster != reader.cluster && $0.fraction > 0 }
+    guard remote.count > 1, reader.translation != nil else { return ClusterWeights() }
+    return ClusterWeights(
+      TrafficSplit(remote).parts.map { part in
+        let member = slice.member(part.cluster)
+        let blocks = (member?.block.map { [$0] } ?? []) + (member?.furtherBlocks ?? [])
+        return .init(
+          ranges: slice.network?.ranges(of: blocks) ?? [],
+          weight: max(1, Int((part.fraction * Double(ClusterWeights.scale)).rounded())))
+      })
+  }
 }
 
 /// The routes of one imported service, and the node rules that follow from them. `explain` shows them.
@@ -71,6 +87,8 @@ public struct ServiceRoutes: Equatable, Sendable {
   public let slice: String
   /// The choice among all exports, whatever their ports are.
   public internal(set) var overall: EndpointSelection?
+  /// The shares that the clients of the import get.
+  public internal(set) var split: TrafficSplit?
   /// The routes of the import's ports, and then of the exports' ports that the import has under another number.
   var imported: [Route] = []
   /// The routes of the ordinary name; `nil` if the cluster has no `Borrower` of that name.
@@ -95,6 +113,8 @@ public struct OrdinaryRoutes: Equatable, Sendable {
   var routes: [Route] = []
   /// The choice for the first port that another cluster exports; `nil` if the Service has only its own endpoints.
   public internal(set) var selection: EndpointSelection?
+  /// The shares that the slice's Pods get at that port.
+  public internal(set) var split: TrafficSplit?
   public internal(set) var hasOpenDoor = false
 
   /// True if the Service has `internalTrafficPolicy: Local`, with which it borrows nothing.

@@ -132,6 +132,9 @@ public struct ExportReader {
     let family = isSingle ? network?.cidr?.network.family : nil
     traits.ipFamilies = family.map { [$0] } ?? Self.families(service, parts)
     traits.outside = service.outsideReach
+    if let view = reader.slice(named: slice), view.dns.ordinaryNames {
+      traits.obstacle = Borrower.Platform(view, reader).obstacle(for: service, reader)
+    }
     traits.labels = export.exportedLabels
     traits.annotations = export.exportedAnnotations
     let size = (Array(traits.labels) + Array(traits.annotations))

@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// What is derived once for the plans of all services. Plans get a field from a `ServiceReader`, so a new field needs no
@@ -22,6 +23,11 @@ struct ServiceFacts: Sendable {
   var allAgentsReadTables = true
   /// See `WrittenNetworks.hasKubeProxy`.
   var hasKubeProxy = false
+  /// See `WrittenNetworks.translation`.
+  var translation: ClusterIPTranslation?
+  var allAgentsReport = true
+  /// The slices in which a namespace has a service mesh.
+  var meshedSlices: Set<String> = []
   /// See `Departures.services`.
   var departing: [ServiceName: Bool] = [:]
   /// The reasons why the controller does not export services.

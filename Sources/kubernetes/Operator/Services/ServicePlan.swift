@@ -103,6 +103,7 @@ struct ServicePlan: Equatable, Sendable {
     } else if let copy = NameCopy(reader) {
       (routes, desired) = copy.plan(addressRefusal: addressRefusal)
     }
+    routes?.deliver(name.borrower, reader)
     refusal = finding?.refusal ?? reader[\.refusals, reader.service]
     if let finding, let status = ExportStatus(finding, reader) {
       desired.append(status.desired)
@@ -118,7 +119,8 @@ struct ServicePlan: Equatable, Sendable {
       routes?.door = door
       statements.formUnion(
         OutsideClients.statements(about: borrower, borrowed, isDoorFull: isFull)
-          + NameNotes.unmatchedPorts(of: borrower, ordinary, input))
+          + NameNotes.unmatchedPorts(of: borrower, ordinary, input)
+          + (routes?.policyWarnings(borrower) ?? []))
     }
     compare(desired, name, reader)
     return statements

@@ -136,6 +136,10 @@ struct ServicePlanner: Sendable {
         newNamespaces.add(namespace, to: slice, now: now)
       }
       inputs.set(\.namespaces, to: current)
+      let meshed = current.filter {
+        objects.get(K8s.Namespace.self, ObjectKey(name: $0.key))?.hasMesh == true
+      }
+      inputs.set(\.meshedSlices, to: Set(meshed.values))
     }
     guard newNamespaces.release(in: objects, budgets.quotas, now: now) || mayDiffer else { return }
     let importing = namespaces.filter { !newNamespaces.contains($0.key) }

@@ -28,6 +28,16 @@ struct OutdatedPart {
       }
     }
     out.sources = sources.sorted()
+    if !written.outsiders.isEmpty || !out.outsiders.isEmpty {
+      // A Pod with a hostname may be a member that waits for its address.
+      let known = Set(written.outsiders)
+      let others = pods.filter {
+        !$0.pod.usesHostNetwork
+          && ($0.pod.namingService == nil || !known.isDisjoint(with: $0.pod.addresses))
+      }
+      out.outsiders = Set((planned?.outsiders ?? []) + others.flatMap(\.pod.addresses))
+        .subtracting(sources).sorted()
+    }
     let served = Set(planned?.endpoints.map(\.address) ?? [])
     let kept = written.endpoints.filter { endpoint in
       guard !served.contains(endpoint.address), let namespace = endpoint.service?.namespace else {

@@ -164,7 +164,9 @@ extension Examiner {
       (peers[$0.name]?.heard ?? 0) == 0
         ? "unreachable" : $0.admission.isDrained ? "drained" : "alive"
     }
-    let services = overviewServices.of(view, cluster: cluster)
+    var local = await condition()
+    local.services = await platform?.services()
+    let services = overviewServices.of(local)
     out.changes = await shownChanges().map {
       Overview.Change(id: $0.id.short, message: $0.message, pushedAt: $0.pushedAt)
     }
@@ -176,15 +178,20 @@ extension Examiner {
   }
 }
 
-/// The dashboard asks twice a second, and the services seldom change.
+/// The dashboard asks twice a second, and the services seldom change. Routes can change by themselves, so the list has a
+/// lifetime.
 final class OverviewServices: Sendable {
-  private let last = Mutex<(slices: [String: SliceView], list: [Overview.Service], hash: Int)>(
-    ([:], [], 0))
+  private static let lifetime: Duration = .seconds(2)
+  private let last = Mutex<
+    (slices: [String: SliceView], list: [Overview.Service], hash: Int, end: Instant)
+  >(
+    ([:], [], 0, .zero))
 
-  func of(_ view: ClustersetView, cluster: String) -> (list: [Overview.Service], hash: Int) {
-    last.withLock { last in
-      if exchange(&last.slices, with: view.slices) != view.slices {
-        last.list = Overview.services(view, cluster: cluster)
+  func of(_ local: ClusterCondition) -> (list: [Overview.Service], hash: Int) {
+    let (slices, now) = (local.view.slices, SystemClock.instant)
+    return last.withLock { last in
+      if exchange(&last.slices, with: slices) != slices || last.end <= now {
+        (last.list, last.end) = (Overview.services(local), now + Self.lifetime)
         last.hash = last.list.hashValue
       }
       return (last.list, last.hash)

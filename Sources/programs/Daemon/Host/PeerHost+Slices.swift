@@ -1,7 +1,9 @@
 public import API
 internal import Base
+internal import Diagnosis
 internal import Membership
 internal import Naming
+internal import Operator
 internal import POSIX
 internal import Peer
 internal import PeerIO
@@ -42,6 +44,7 @@ extension PeerHost {
     let reachability = platform?.reachability
     let refusals = await platform?.refusals() ?? []
     let importer = platform?.view?.importer
+    let routes = await platform?.services()?.routes
     let services = try await engine.read { peer in
       let view = ClustersetView(StateRegisters(state: peer.state), importer: importer)
       let byMembership = Reachability(
@@ -49,9 +52,13 @@ extension PeerHost {
         drained: view.drained)
       return view.slices(of: cluster).flatMap { slice in
         slice.services.map { service in
-          APIService(
+          var out = APIService(
             service, in: slice, zones: zones,
             reachability: reachability?[slice.name] ?? byMembership, peer: peer)
+          if let found = routes?(service.service), found.slice == slice.name {
+            out.traffic = (found.ordinary?.split ?? found.split)?.summary ?? out.traffic
+          }
+          return out
         }
       }
     }
@@ -217,7 +224,7 @@ extension APIService {
           reason: ExportConflict.conditionReason(service.conflicts),
           message: service.conflicts.map(\.description).joined(separator: "; "))
       ], allowedExporters: slice.exportRules.exporters(of: service.service))
-    traffic = selection.summary
+    traffic = selection.evenSplit.summary
   }
 }
 

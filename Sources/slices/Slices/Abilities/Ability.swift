@@ -23,6 +23,8 @@ public enum Ability: Int, CaseIterable, Sendable {
   case frontDoor
   case accountRules
   case endingConnections
+  /// Its nodes apply weights exactly, and keep clients from local Pods that an order leaves out.
+  case exactPolicies
 
   public var name: String { "\(self)" }
 }

@@ -75,6 +75,7 @@ public struct LocalService: Hashable, Sendable {
     /// See `ServiceExport.replicas`.
     public var replicas: Int?
     public var outside: OutsideReach?
+    public var obstacle: PolicyObstacle?
 
     public init() {}
   }

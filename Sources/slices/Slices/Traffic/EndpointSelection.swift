@@ -2,7 +2,8 @@ public import Base
 
 /// The endpoints that serve a name now, and why.
 ///
-/// kube-proxy and DNS give each endpoint the same load, so a cluster's share is its number of selected endpoints.
+/// kube-proxy and DNS give each endpoint the same load, so the numbers of selected endpoints approximate the policy's
+/// weights. Starling's own packet rules use `Share.weight`, which is exact.
 public struct EndpointSelection: Hashable, Sendable {
   /// The part of one cluster. A Pod with both IP families counts once.
   public struct Share: Hashable, Sendable {
@@ -12,6 +13,9 @@ public struct EndpointSelection: Hashable, Sendable {
     public var ready: Int
     /// The reason, for people: `local, 1 of 4 ready`.
     public var reason: String
+    /// The load of each selected endpoint, relative to the others. It is 1 unless the policy has weights.
+    public var weight = 1.0
+    var isWeighted = false
   }
 
   /// The shares, in the order of preference.
@@ -22,6 +26,8 @@ public struct EndpointSelection: Hashable, Sendable {
   public private(set) var passedOver: [String] = []
   /// The worst health that serves.
   public private(set) var tolerated = EndpointHealth.answering
+  /// True if the policy's order leaves out the clients' own cluster.
+  public private(set) var excludesLocal = false
   private let local: String
   private let heedsOwnProbes: Bool
 
@@ -48,6 +54,7 @@ public struct EndpointSelection: Hashable, Sendable {
     let policy =
       slice.traffic.policy(for: service)
       ?? TrafficPolicy(listsAll ? .all : slice.dns.policy, affinity: affinity)
+    excludesLocal = policy.excludes(local)
     // An unreachable cluster cannot replace a demoted one.
     let demoted = keptLast ? [] : usable.intersection(reachability.demoted)
     // A probe can be wrong, so it removes no endpoint.
@@ -149,12 +156,21 @@ public struct EndpointSelection: Hashable, Sendable {
     return ready.filter { $0.health <= worst || !served.contains($0.address.family) }
   }
 
-  /// One text for each cluster: `b 67% (spillover to region)`.
-  public var summary: [String] {
-    let total = shares.reduce(0) { $0 + $1.count }
-    return shares.map { "\($0.cluster) \((200 * $0.count + total) / (2 * total))% (\($0.reason))" }
-      + passedOver.map { "\($0) 0% (\(Self.unheard))" }
+  /// The shares that the policy asks for.
+  public var wantedSplit: TrafficSplit { split { Double($0.count) * $0.weight } }
+
+  /// The shares where kube-proxy or DNS chooses among the selected endpoints.
+  public var evenSplit: TrafficSplit { split { Double($0.count) } }
+
+  /// Returns the split that gives each selected cluster a load, in any unit.
+  public func split(by load: (Share) -> Double) -> TrafficSplit {
+    TrafficSplit(
+      shares.map { .init(cluster: $0.cluster, fraction: load($0), reason: $0.reason) }
+        + passedOver.map { .init(cluster: $0, fraction: 0, reason: Self.unheard) })
   }
+
+  /// True if the policy's weights decide the shares.
+  public var isWeighted: Bool { shares.contains { $0.isWeighted } }
 }
 
 extension ServiceExport {

@@ -90,6 +90,18 @@ public struct TrafficPolicy: Hashable, Sendable {
     }
   }
 
+  /// Returns true if the order gives the clients of a cluster none of that cluster's endpoints. Weights exclude no cluster.
+  public func excludes(_ cluster: String) -> Bool {
+    weights.isEmpty
+      && order.allSatisfy { place in
+        switch place {
+        case .local, .zone, .region, .rest: false
+        case .remote, .nearest: true
+        case .cluster(let name): name != cluster
+        }
+      }
+  }
+
   /// The clusters that it names.
   package var clusters: [String] {
     weights.keys.sorted()

@@ -79,6 +79,15 @@ struct Spillover {
       out[index].count += count
       missing -= count
     }
+    if isWeighted {
+      // The reserve keeps the share of its endpoints, and the weights divide the rest.
+      let count = Double(out.prefix(own.count).reduce(0) { $0 + $1.count })
+      for (index, fraction) in fractions(of: own).enumerated() {
+        (out[index].weight, out[index].isWeighted) = (
+          fraction * count / Double(out[index].count), true
+        )
+      }
+    }
     return out.filter { $0.count > 0 }
   }
 
@@ -150,15 +159,20 @@ struct Spillover {
 
   // MARK: Weights
 
-  /// Selects as many endpoints as the weights allow. A cluster below its minimum loses weight in proportion.
-  private func weighted(_ pools: [Pool]) -> [Share] {
+  /// Returns the shares that the weights give, from 0 to 1. A cluster below its minimum loses weight in proportion.
+  private func fractions(of pools: [Pool]) -> [Double] {
     let weights = pools.map { pool in
       let health = min(1, Double(max(1, pool.steady)) / Double(max(1, minimum(pool.usual))))
       return Double(policy.weights[pool.cluster] ?? 0) * health * Double(pool.offered)
         / Double(pool.ready)
     }
     let sum = weights.reduce(0, +)
-    let wanted = weights.map { $0 / sum }
+    return weights.map { $0 / sum }
+  }
+
+  /// Selects as many endpoints as the weights allow.
+  private func weighted(_ pools: [Pool]) -> [Share] {
+    let wanted = fractions(of: pools)
     let most = zip(pools, wanted).map { Double($0.offered) / $1 }.min() ?? 0
     // Fewer endpoints may fit better. But no endpoint gets more load than if its cluster served alone: otherwise a cluster
     // with one endpoint would reduce all others to one.

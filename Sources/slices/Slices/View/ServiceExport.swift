@@ -34,6 +34,8 @@ public struct ServiceExport: Hashable, Sendable {
   public var replicas: Int?
   /// The reach of its clients outside of the slice; `nil` if the exporter knows of none.
   public var outside: OutsideReach?
+  /// The reason why the exporter's clients stay with its own Pods under the ordinary name; `nil` if it knows of none.
+  public var obstacle: PolicyObstacle?
   /// The TCP ports at which an endpoint has answered a probe since the export began, ascending.
   public var answeredPorts: [UInt16] = []
   /// Those that are probed, and at which none has. The probe may be wrong, so they only stop spillover.
@@ -234,6 +236,7 @@ extension ServiceExport: SliceSection {
     replicas = reader.integer("replicas", in: 0...Int.max)
     check = String((reader.string("check") ?? "").prefix(16))
     outside = reader.string("outside").flatMap { OutsideReach(rawValue: $0) }
+    obstacle = reader.string("obstacle").flatMap { PolicyObstacle(rawValue: $0) }
     for (name, list) in Self.portLists {
       let numbers = reader.integers(name, limit: Self.portLimit, in: 1...65_535) ?? []
       self[keyPath: list] = numbers.map { UInt16($0) }
@@ -271,6 +274,7 @@ extension ServiceExport: SliceSection {
     if let replicas { writer.put("replicas", .integer(Int64(replicas))) }
     if !check.isEmpty { writer.put("check", .string(check)) }
     if let outside { writer.put("outside", .string(outside.rawValue)) }
+    if let obstacle { writer.put("obstacle", .string(obstacle.rawValue)) }
     for (name, list) in Self.portLists where !self[keyPath: list].isEmpty {
       writer.put(name, .list(self[keyPath: list].map { .integer(Int64($0)) }))
     }
