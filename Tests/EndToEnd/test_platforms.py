@@ -114,6 +114,10 @@ def test_install_request_doctor_uninstall(start_lab, described):
     installed.deploy(list(lab.clusters))
     assert_requests_arrive(lab)
     installed.assert_doctor_stays_clean(described[-1].name)
+    for one in described:
+        found = {network["status"]["translation"] for network in get(lab.clusters[one.name], "nodenetworks")["items"]}
+        expected = "BeforeAgent" if one.cni.translates_first else "AfterAgent"
+        assert found - {"Unknown"} == (set() if "no agents" in CHOICES[one.name] else {expected}), one.name
     assert_isolation_lets_requests_pass(lab)
 
     for name in (one.name for one in described if one is not PLAIN):

@@ -11,9 +11,10 @@ import shutil
 
 import pytest
 
-from lab import clusters, demo, installed, interruptions, needs, surface_programs
+from lab import clusters, delivery, demo, installed, interruptions, needs, surface_programs
 from lab.advice import starling
 from lab.clusters import eventually
+from lab.twins import Site
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 READS, STATES, STEPS = "only reads", "states a result", "takes one more step"
@@ -388,6 +389,8 @@ def test_export_beside_a_stand_in(with_starling, namespace):
     eu, us = with_starling
     service = [f"{namespace}/pay", *(f"--context={context}" for context in with_starling)]
     installed.kubectl(eu, "-n", namespace, "create", "service", "clusterip", "pay", "--tcp=80")
+    # A service gets its stand-in with its first ready endpoint.
+    Site(eu, namespace).start_clients(delivery.pod("pay", "sleep", "infinity", labels={"app": "pay"}))
     first = starling("export", *service)
     stand_in = eventually(lambda: read(us, namespace, "service/pay"), 60, "the stand-in", 0.2)
     export = read(eu, namespace, "serviceexport/pay")

@@ -19,6 +19,11 @@ AUDIT_LOG = "/var/log/audit.json"
 CONTROLLERS = ["kube-controller-manager", "kube-scheduler"]
 AGENTS = ["kubelet", "kube-proxy"]
 NODE_GRACE_SECONDS = 20
+# kube-proxy fills the chain `services`, and leaves the other one alone.
+TRANSLATING_FIRST = """table ip kube-proxy {
+    chain services {}
+    chain first { type nat hook prerouting priority -150; jump services; }
+}"""
 
 
 def pod_range(traits: Traits, node: Node) -> str:
@@ -115,6 +120,7 @@ def add_pod_network(node: Node, traits: Traits, others: list[Node]) -> None:
             oifname eth0 ip saddr {pod_range(traits, node)} ip daddr != {traits.pod_prefix}.0.0/16 masquerade
         }}
     }}
+    {TRANSLATING_FIRST if traits.cni.translates_first else ""}
     include "{enforcer.FILE}"\n""")
     node.write(enforcer.FILE, "")
     if traits.cni.bypasses_node:

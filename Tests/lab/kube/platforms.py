@@ -187,11 +187,11 @@ TALOS = Traits(
         "exemptions": {"namespaces": ["kube-system"]}}})
 
 # kubeadm with cilium/cilium. daemon/cmd/cni/config.go restores its file, and pkg/k8s/synced/crd.go requires the type of
-# address pools, also in a cluster without a pool.
+# address pools, also in a cluster without a pool. bpf/bpf_lxc.c translates ClusterIPs on the Pod's link.
 CILIUM = Traits(
     "cilium", nodes=2, is_control_plane_tainted=True, pod_prefix="10.0", storage=None, balancer=None,
     cni=dataclasses.replace(_cni("05-cilium.conflist", "0.3.1", "cilium-cni", has_portmap=False), has_node_ranges=False,
-                            is_restored=True),
+                            is_restored=True, translates_first=True),
     objects=[
         custom_type("ciliumloadbalancerippools.cilium.io", "CiliumLoadBalancerIPPool", "v2"),
         custom_type("ciliumnodes.cilium.io", "CiliumNode", "v2"),

@@ -43,6 +43,8 @@ class Cni:
     bypasses_node: bool = False
     """Pods on the bridge reach Pods, Services and the router whatever the node's routes say, and use only their own
     addresses. The node forwards nothing between them and other devices."""
+    translates_first: bool = False
+    """ClusterIPs are translated before any other program's rules see them. It needs the proxy mode `nftables`."""
 
 
 COREFILE = """\
