@@ -317,7 +317,8 @@ def test_a_resumed_init_checks_the_passphrase(host):
     needs.tracing()
     host.prepare(row_of("init"))
     words = host.words("init --name other --config {out}/config.yaml")
-    right, wrong = (host.environment | {"STARLING_PASSPHRASE": text} for text in ("right", "wrong"))
+    right, wrong = (host.environment | {"STARLING_PASSPHRASE": text, "STARLING_PASSPHRASE_FILE": ""}
+                    for text in ("right", "wrong"))
     assert interruptions.before_file(3, [str(clusters.binaries() / "starling"), *words], right)
     starling(*words, status=1, environment=wrong)
     assert not (host.out / "root-2.key").exists()
