@@ -43,6 +43,23 @@ import Testing
     #expect(copies.outcomes(after: 5) == ["refused": 1, "sent": 1])
   }
 
+  @Test(arguments: [false, true]) func callsWithoutAnEndpointCountOnce(isDropped: Bool) throws {
+    var (copies, borders) = (Copies(.filters), border())
+    let web = ServiceName(namespace: "shop", name: "web")
+    borders[0].emptyPorts = [
+      .init(service: web, IPEndpoint(address("10.96.0.9"), port: 80), .tcp, isDropped: isDropped)
+    ]
+    copies.tracker.follow(borders)
+    for caller in ["10.100.0.2", "10.100.0.2", "10.100.0.3"] {
+      copies.send(Copies.packet(Copies.syn, from: caller, to: "10.96.0.9"), hook: 0)
+    }
+    copies.send(Copies.packet(Copies.syn, to: "10.96.0.9", transport: 17), hook: 0)
+    var tracker = copies.tracker
+    #expect(copies.outcomes(after: 5) == (isDropped ? ["unanswered": 1] : ["refused": 2]))
+    tracker.settle(now: Now(instant: .zero + .seconds(5), wallMilliseconds: 5_000))
+    #expect(Set(ConnectionCounts(tracker.take().json).rows.keys.map(\.emptyService)) == [web])
+  }
+
   @Test func lostCopiesBlameNoServer() {
     var copies = Copies()
     copies.send(Copies.packet(Copies.syn))

@@ -25,19 +25,19 @@ import Testing
   /// Records these counts once a second.
   private mutating func run(
     _ duration: Int, _ rates: [ConnectionCounts.Outcome: Int64], caller: UInt32 = 1,
-    stop: ConnectionCounts.Stop? = nil, age: UInt64 = 0, to address: IPAddress? = nil
+    stop: ConnectionCounts.Stop? = nil, age: UInt64 = 0, to address: IPAddress? = nil,
+    empty: ServiceName? = nil
   ) {
     let view = world.view
     for _ in 0..<duration {
       seconds += 1
       var counts = ConnectionCounts()
       for (outcome, count) in rates {
-        counts.add(
-          .init(
-            from: IPAddress(v4: caller), to: IPEndpoint(address ?? server, port: 80), .tcp, outcome,
-            stop: stop
-          ),
-          .init(count: count, first: 5, last: 5))
+        var kind = ConnectionCounts.Kind(
+          from: IPAddress(v4: caller), to: IPEndpoint(address ?? server, port: 80), .tcp, outcome,
+          stop: stop)
+        kind.emptyService = empty
+        counts.add(kind, .init(count: count, first: 5, last: 5))
       }
       _ = ledger.record(counts, sentAt: 5 + age * 1000, keepsFlows: true, in: view, now: now) { _ in
         .init(namespace: "shop", pod: "client", node: "n1")
@@ -45,10 +45,13 @@ import Testing
     }
   }
 
-  private func findings(_ found: [Finding] = [], isCut: Bool = false) -> [Finding] {
+  private func findings(_ found: [Finding] = [], isCut: Bool = false, isKubernetes: Bool = false)
+    -> [Finding]
+  {
     var member = FleetDiagnosis.Member(cluster: "a", node: "1", version: "")
     (member.slices, member.report) = (["blue"], PeerReport())
     member.report?.failingCalls = ledger.failing(now: now)
+    member.isKubernetes = isKubernetes
     if isCut { member.report?.fail(.tunnelDown, to: "b") }
     return CallDiagnosis([member], view: world.view).completing(found)
   }
@@ -123,6 +126,28 @@ import Testing
     #expect(findings().count == 1)
     seconds += 17
     #expect(findings() == [])
+  }
+
+  @Test mutating func callsWithoutAnEndpointHaveNoExporter() throws {
+    run(15, [.refused: 2], to: IPAddress("10.96.0.9"), empty: ServiceName("shop/web"))
+    #expect(ledger.totals.map { [$0.key.to, "\($0.value[.refused] ?? 0)"] } == [["", "30"]])
+    #expect(ledger.flows(of: "blue", after: nil).flows.map(\.caller).first == "shop/client")
+    #expect(findings().map(\.message).joined().hasPrefix("connections from a to shop/web fail"))
+    let cause = Finding(.noReadyEndpoints, "service/shop/web", "").attributed(to: "b")
+    #expect(
+      findings([cause]).map { [$0.code] + ($0.services ?? []) } == [[cause.code, "shop/web"]])
+  }
+
+  @Test(arguments: ["shop", "*"])
+  mutating func anOutsideCallerIsShownTheFrontDoor(namespace: String) throws {
+    world = ClusterWorld()
+    try world.apply("blue", namespace)
+    world.export(from: "b", into: "blue")
+    run(15, [.refused: 1], stop: .membership)
+    let finding = try #require(findings(isKubernetes: true).first)
+    #expect(finding.advice.contains("-n shop annotate service web starling.dev/front-door=true"))
+    #expect(finding.advice.contains("starling.dev/slice=blue") == (namespace == "*"))
+    #expect(finding.command == (namespace == "*" ? "" : "starling edit slice blue"))
   }
 
   @Test mutating func anAddressOfNoServiceIsAFinding() throws {

@@ -69,6 +69,36 @@ class Doors(Case):
         self.assertEqual(self.outcome(member, self.cluster_ip), "ConnectionRefusedError")
         node.host.check(["nft", "--check", node.host.check(["nft", "list", "table", "inet", "starling-node"])])
 
+    def test_members_are_served_where_kube_proxy_has_no_endpoint(self):
+        family = self.family
+        a, b, both = self.sides(self.overlay)
+        node = a.nodes[0]
+        member, outsider = node.pod("member", "shop"), node.pod("outsider", "other")
+        self.serve(node.pod("own", "shop"), "own")
+        self.serve(b.nodes[0].pod("web", "shop", export=77), "web")
+        service = f"{family.table} daddr {self.cluster_ip} tcp dport 80"
+        node.host.check(["nft", (
+            f"table {family.table} proxy {{ chain services {{ type nat hook prerouting priority dstnat; }}; "
+            f"chain empty {{ type filter hook forward priority filter; {service} reject with tcp reset; }}; }}")])
+        diversion = {"clusterIP": self.at(self.cluster_ip), "transport": "TCP", "permille": 0, "afterProxy": True,
+                     "targets": [self.at(family.at("b", 77))]}
+        node.settings = {"diversions": [diversion]}
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        self.reaches(member, self.cluster_ip, "web")
+        self.assertEqual(self.outcome(outsider, self.cluster_ip), "ConnectionRefusedError")
+
+        node.settings = {"diversions": [diversion], "expectsSources": True}
+        a.write()
+        self.becomes(outsider, self.cluster_ip, "TimeoutError")
+        node.host.check(["nft", "--check", node.host.check(["nft", "list", "table", "inet", "starling-divert"])])
+
+        # The document stays as it is, as it does without a peer.
+        own = self.at(family.pod(0, 4))
+        node.host.check(["nft", f"add rule {family.table} proxy services {service} dnat to {own}"])
+        self.assertEqual([self.outcome(pod, self.cluster_ip) for pod in (member, outsider)], ["own", "own"])
+
 
 @pytest.mark.full
 class DoorsIPv6(Doors):

@@ -6,7 +6,9 @@ import subprocess
 import pytest
 
 from lab import cluster_flows, installed, isolation, shared_install
+from lab.clusters import eventually
 from lab.installed import HOME
+from lab.request_stream import WAIT_SECONDS
 
 pytestmark = pytest.mark.disruptive
 
@@ -34,6 +36,28 @@ def test_a_pod_cannot_report_for_its_node(callers):
     report = {"network": network["metadata"]["name"], "secret": network["status"]["connectionKey"]}
     command = [*callers.here.python("web"), "-c", FORGE, peer, json.dumps(report)]
     assert subprocess.run(command, input="", capture_output=True, text=True).stdout == "403\n"
+
+
+@pytest.mark.slow
+def test_calls_count_while_no_cluster_has_an_endpoint(with_starling):
+    with shared_install.namespace(with_starling) as namespace:
+        callers = cluster_flows.Callers(with_starling, namespace)
+        eventually(lambda: callers.here.items("services", "--field-selector=metadata.name=db"),
+                   WAIT_SECONDS, "the stand-in", 0.5)
+        callers.there.kubectl("delete", "pod", "db")
+
+        def counted(pod):
+            return sum(flow["connections"] for flow in callers.flows()
+                       if (flow.get("pod"), flow["toCluster"], flow["outcome"]) == (pod, "", "refused"))
+
+        eventually(lambda: not callers.connects("batch") and counted("batch"), WAIT_SECONDS, "the outage", 1)
+        for name in (callers.name, "db"):
+            callers.name = name
+            assert not any(callers.connects("web") for _ in range(5))
+        eventually(lambda: counted("web") >= 10, 60, "the flows", 1)
+        assert counted("web") == 10
+        text = shared_install.output("flows", "--once", f"--service={callers.service}")
+        assert "refused: the service has no endpoint" in text
 
 
 @pytest.mark.slow

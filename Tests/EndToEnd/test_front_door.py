@@ -36,6 +36,29 @@ def test_an_ingress_controller_in_the_slice_uses_what_kube_proxy_does_not_see(la
         assert here.items("endpointslices", "-l", "starling.dev/import=web,service.kubernetes.io/headless")
 
 
+@pytest.mark.slow
+def test_export_and_doctor_name_the_door_for_an_ingress(lab, with_starling, namespace):
+    here = twins.Site("eu", namespace)
+    for context in ("eu", "us"):
+        front_door.start(Application(context, "web", namespace=namespace))
+    command = f"-n {namespace} annotate service web {ANNOTATION}=true"
+
+    def export():
+        words = [binaries() / "starling", "export", f"{namespace}/web", "--context", "eu"]
+        return subprocess.run(words, capture_output=True, text=True, check=True).stderr
+
+    assert command not in export()
+    with front_door.traefik(lab.clusters["eu"], here) as address, Customer("traefik", address) as customer:
+        customer.wait_for("eu")
+        assert command in export()
+        here.kubectl("scale", "deployment/web", "--replicas=0")
+        finding = eventually(lambda: installed.findings("eu").get("ConnectionsDenied"), WAIT_SECONDS, "a finding", 2)
+        assert command in finding["advice"] and not finding.get("command")
+        here.kubectl("annotate", "service/web", f"{ANNOTATION}=true")
+        customer.wait_for("us")
+        assert command not in export()
+
+
 def test_the_annotation_turns_a_refusal_into_an_answer(lab, with_starling, namespace):
     here = twins.Site("eu", namespace)
     for context, replicas in (("eu", 0), ("us", 1)):
@@ -43,7 +66,7 @@ def test_the_annotation_turns_a_refusal_into_an_answer(lab, with_starling, names
     here.kubectl("patch", "service/web", "-p", '{"spec": {"type": "LoadBalancer"}}')
     outsider = twins.client("outsider")
     outsider["metadata"]["labels"] = {"starling.dev/opt-out": "true"}
-    here.start_clients(outsider)
+    here.start_clients(outsider, twins.client("member"))
     front_door.wait_until_borrowed(here)
 
     def outsider_gets(text):
@@ -54,6 +77,9 @@ def test_the_annotation_turns_a_refusal_into_an_answer(lab, with_starling, names
                    WAIT_SECONDS, "doctor names the annotation", 2)
         customer.wait_for("ConnectionRefusedError")
         outsider_gets("refused")
+        eventually(lambda: "web-" in call("eu", namespace, "member", "web"), WAIT_SECONDS, "the failover", 0.5)
+        listed = here.items("endpointslices", "-l", "kubernetes.io/service-name=web")
+        assert [one for part in listed for one in part.get("endpoints") or []] == []
         changed = read_slice()
         changed["spec"]["traffic"]["policies"] = [{"services": [f"{namespace}/web"], "order": ["remote"]}]
         assert f"outside clients of {namespace}/web in eu" in output("plan", "-f", "-", text=json.dumps(changed))

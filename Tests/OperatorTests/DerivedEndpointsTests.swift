@@ -6,7 +6,7 @@ import Testing
 
 /// The endpoints that each reader of EndpointSlices finds for the derived Service of `shop/web` in cluster a.
 @Suite struct DerivedEndpointsTests {
-  private let derived = ImportPlanner.derivedName(ServiceName(namespace: "shop", name: "web"))
+  private let derived = ServiceName(namespace: "shop", name: "web").derivedName
   private var world: MCSWorld
 
   init() throws {

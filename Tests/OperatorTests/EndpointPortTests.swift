@@ -53,7 +53,7 @@ struct EndpointPortTests {
     world.export("web", in: "b", spec: ["internalTrafficPolicy": "Local"])
     world.settle()
     let service = ServiceName(namespace: "shop", name: "web")
-    let derived = world[.services, ImportPlanner.derivedName(service), in: "a"]
+    let derived = world[.services, service.derivedName, in: "a"]
     #expect(derived != nil && derived?.spec["internalTrafficPolicy"] == nil)
     #expect(world[.serviceImports, "web", in: "a"]?.spec["internalTrafficPolicy"] == "Local")
   }

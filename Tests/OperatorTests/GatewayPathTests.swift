@@ -101,7 +101,7 @@ import Testing
         try world.settle(Self.types, after: .seconds(10))
         try settle(slow: slow)
       }
-      let derived = ImportPlanner.derivedName(ServiceName(namespace: "shop", name: "web"))
+      let derived = ServiceName(namespace: "shop", name: "web").derivedName
       return Set(
         world.objects.all(.endpointSlices).filter { $0.labels[ObjectNames.serviceName] == derived }
           .flatMap { $0.json["endpoints"]?.array ?? [] }.compactMap {

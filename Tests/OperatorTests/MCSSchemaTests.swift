@@ -86,7 +86,7 @@ import Testing
   @Test mutating func theFirstReleaseHasOneAddressAndNoGenerations() throws {
     define(spec: Self.earlySpec, status: ["clusters"], addresses: 1)
     try settle()
-    let name = ImportPlanner.derivedName(ServiceName(namespace: "shop", name: "web"))
+    let name = ServiceName(namespace: "shop", name: "web").derivedName
     var derived = try #require(world[.services, name, in: "a"])
     derived.json["spec"]?["clusterIPs"] = ["10.96.1.1", "fd00::1"]
     world.put(derived, .services, in: "a")

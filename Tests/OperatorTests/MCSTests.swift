@@ -22,7 +22,7 @@ import Testing
       let derived = try #require(
         world[
           .services,
-          ImportPlanner.derivedName(ServiceName(namespace: "shop", name: "web")), in: cluster])
+          ServiceName(namespace: "shop", name: "web").derivedName, in: cluster])
       #expect(imported.spec["ips"] == derived.spec["clusterIPs"])
       #expect(derived.metadata["ownerReferences"]?.array?.first?["uid"]?.string == imported.uid)
       let slices = world.slices(of: "web", in: cluster)
@@ -58,7 +58,7 @@ import Testing
     // An import that goes takes its Service along: none is made for it.
     world.settle()
     var imported = try #require(world[.serviceImports, "web", in: "b"])
-    let name = ImportPlanner.derivedName(ServiceName(namespace: "shop", name: "web"))
+    let name = ServiceName(namespace: "shop", name: "web").derivedName
     world.remove(.services, name, in: "b")
     imported.json["metadata"]?["deletionTimestamp"] = "2026-01-01T00:00:00Z"
     world.put(imported, .serviceImports, in: "b")

@@ -242,7 +242,7 @@ struct MCSWorld {
     var out: [ServiceName: [IPAddress]] = [:]
     for service in view.slices["blue"]?.services ?? [] where service.type == .clusterSetIP {
       let key = ObjectKey(
-        namespace: service.service.namespace, name: ImportPlanner.derivedName(service.service))
+        namespace: service.service.namespace, name: service.service.derivedName)
       let derived =
         objects[ObjectID(.services, key)] ?? objects[ObjectID(.services, ObjectKey(name: key.name))]
       let list = derived?.spec["clusterIPs"]?.array ?? []

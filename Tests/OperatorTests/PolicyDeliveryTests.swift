@@ -182,11 +182,12 @@ import Testing
 
   // MARK: Any policy
 
-  @Test(arguments: 0..<4 as Range<UInt64>) func theRoutesSayWhereConnectionsArrive(seed: UInt64)
+  @Test(arguments: 0..<5 as Range<UInt64>) func theRoutesSayWhereConnectionsArrive(seed: UInt64)
     throws
   {
     let kinds: [RouteWorld.Kind] = [
       .init(name: "web"), .init(name: "web", spec: nil),
+      .init(name: "web", spec: ["type": "NodePort"]),
       .init(name: "web", annotations: [ObjectNames.span: "true"]),
       .init(
         name: "web", spec: ["type": "LoadBalancer"], annotations: [ObjectNames.frontDoor: "true"]),

@@ -127,7 +127,7 @@ import Testing
     world.service("web", in: "a", ports: [["name": "web", "port": 81, "protocol": "SCTP"]])
     let isSettled = world.settle()
     #expect(isSettled)
-    let derived = ImportPlanner.derivedName(ServiceName(namespace: "shop", name: "web"))
+    let derived = ServiceName(namespace: "shop", name: "web").derivedName
     let ports = world[.services, derived, in: "b"]?.spec["ports"]?.array
     #expect(ports?.map { $0["port"]?.integer } == [81] && ports?[0]["protocol"] == "SCTP")
     #expect(used(in: world) == ["web-0 web=81"])

@@ -75,14 +75,14 @@ import Testing
     #expect(held.count == 4 && listed("web", port: "http").isEmpty)
     #expect(held.allSatisfy { $0.isServing == true && !$0.isReady && !$0.isTerminating })
 
-    let imported = listed(ImportPlanner.derivedName(Self.web), port: "quic")
+    let imported = listed(Self.web.derivedName, port: "quic")
     #expect(Set(imported.filter { $0.isServing != false }.map(\.address)).count == 4)
     #expect(Set(imported.filter(\.isReady).map(\.address)).count == 1)
 
     world.drained = ["b"]
     world.settleAndRestart()
     #expect(listed("web", port: "quic").isEmpty)
-    #expect(listed(ImportPlanner.derivedName(Self.web), port: "quic").isEmpty)
+    #expect(listed(Self.web.derivedName, port: "quic").isEmpty)
   }
 
   @Test mutating func aNewPodDoesNotTakeThePlaceOfOneWithSessions() {
@@ -90,7 +90,7 @@ import Testing
     weigh(a: 90, b: 10)
     func selected() -> Set<IPAddress?> {
       Set(
-        listed(ImportPlanner.derivedName(Self.web), port: "http").filter(\.isReady).map(\.address))
+        listed(Self.web.derivedName, port: "http").filter(\.isReady).map(\.address))
     }
     scale("b", to: 1)
     let first = selected()

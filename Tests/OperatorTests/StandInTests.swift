@@ -115,7 +115,7 @@ import Testing
   }
 
   @Test func namesThatNoServiceCanHaveGetNone() {
-    let derived = ImportPlanner.derivedName(ServiceName(namespace: "shop", name: "web"))
+    let derived = ServiceName(namespace: "shop", name: "web").derivedName
     #expect(["web", "3d", derived].map(StandIn.isPossible) == [true, false, false])
   }
 }

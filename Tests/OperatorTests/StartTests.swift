@@ -76,7 +76,7 @@ import Tunnel
 
   /// The endpoints that kube-proxy uses for the import.
   private var used: [String] {
-    let derived = ImportPlanner.derivedName(ServiceName(namespace: "shop", name: "web"))
+    let derived = ServiceName(namespace: "shop", name: "web").derivedName
     let parts = world.objects.list(K8s.EndpointSlice.self).filter {
       $0.labels[ObjectNames.serviceName] == derived
     }

@@ -70,11 +70,16 @@ final class SimulatedNode {
   /// True while the agent has not applied the feed's last document.
   var isLagging: Bool { written?.bytes != applied?.bytes || !composer.awaited.isEmpty }
 
-  /// The diversion of a ClusterIP, unless its lease has run out.
+  /// The diversion of a ClusterIP. When its lease has run out, only the part after kube-proxy remains.
   func diversion(of address: IPAddress) -> LoadedRules.Diversion? {
     let isOrphaned =
       stall.contains(site.now) && site.now >= stall.lowerBound + DiversionLease.length
-    return isOrphaned ? nil : (failover?.rules ?? rules)?.diversions[address]
+    var out = (failover?.rules ?? rules)?.diversions[address]
+    if isOrphaned {
+      out?.targets = []
+      out?.local = []
+    }
+    return out
   }
 
   /// Lets the agent hear from the gateways which clusters answer.

@@ -70,11 +70,14 @@ struct LoadedRules: CustomStringConvertible {
     var targets: [IPAddress]
     /// The endpoints for all other clients; empty if kube-proxy chooses.
     var local: [IPAddress]
+    /// The endpoints for the slice's clients while kube-proxy has none.
+    var afterProxy: [IPAddress]
 
     init(_ diversion: NodeDiversion) {
       permille = diversion.permille
       targets = permille > 0 ? diversion.targets.map(\.address) : []
       local = diversion.local.map(\.address)
+      afterProxy = diversion.isAfterProxy ? diversion.targets.map(\.address) : []
     }
   }
 
@@ -110,6 +113,7 @@ struct LoadedRules: CustomStringConvertible {
     let served = targets.sorted { $0.key < $1.key }.map { "\($0) to \($1)" }
     let diverted = diversions.sorted { $0.key < $1.key }.map {
       ", diverts \($1.permille) of 1000 for \($0) to \($1.targets) and outsiders to \($1.local)"
+        + ($1.afterProxy.isEmpty ? "" : ", and after kube-proxy to \($1.afterProxy)")
     }
     let text = "serves \(served)" + diverted.joined()
     guard let filter, filter.isEnforced else { return text }

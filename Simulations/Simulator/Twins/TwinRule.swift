@@ -57,6 +57,16 @@ final class TwinRule {
       }
     }
     checkOrdinaryName()
+    checkLoadBalancer()
+  }
+
+  /// Where nodes divert, the load balancer never sees an endpoint that its clients cannot reach.
+  private func checkLoadBalancer() {
+    guard twins.kind == .loadBalancer, twins.findsKubeProxy else { return }
+    let listed = cluster.nodes.compactMap { $0.service(twins.service.rawValue) }.flatMap(\.serving)
+    guard let address = listed.first(where: \.isSliceAddress) else { return }
+    rehearsal.invariants.violate(
+      "28: \(cluster.site.name) lists \(address) for the load balancer of \(twins.service)")
   }
 
   /// Shows the calls of the slice's Pod to the node's agent and to the verdicts.
@@ -131,6 +141,7 @@ final class TwinRule {
         && rules.sources.contains(cluster.site.clientAddress(node: node))
       diverted = isMember ? diversion.targets : diversion.local
       if !diverted.isEmpty, !isMember || diversion.permille == 1_000 { proxied = [] }
+      if isMember, service.backends.isEmpty { diverted += diversion.afterProxy }
     }
     let chosen =
       diverted.map { Route(client: client, node: node, address: $0, isDiverted: true) }

@@ -169,7 +169,7 @@ struct TwinVerdicts {
   }
 
   private var onMixedEndpoints: Verdict {
-    guard twins.mixesEndpoints, case .allowed = ifReported("RemoteEndpoints") else {
+    guard twins.mixesEndpoints, case .allowed = ifReported("OutsideClientsAtRisk") else {
       return .violation
     }
     return .reported(.spanWithoutLabel)
@@ -239,7 +239,11 @@ struct TwinVerdicts {
       && outage([.gateways], in: [remote], lag: .zero) != nil && outage([.agent]) == nil
     let hadAlternative =
       cluster.workloads[twins.service].isExported && lastArrival + Self.nodeLag < since
-    if isSilent, hadAlternative, twins.kind != .headless { return .violation }
+    if isSilent, hadAlternative, twins.kind != .headless {
+      // kube-proxy can learn a new endpoint of that cluster before the agent does.
+      let isUnknown = !route.isDiverted && cluster.nodes[route.node].isLagging
+      return isUnknown ? onMixedEndpoints : .violation
+    }
     if twins.kind == .headless || twins.kind == .datagrams { return onStaleList(route, of: remote) }
     // `docs/reference/health.md`: a node avoids an endpoint that has not answered it for 5 s.
     if let start = unansweredSince[route.node]?[route.address], now < start + Self.avoidance {

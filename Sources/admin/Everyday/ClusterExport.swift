@@ -60,6 +60,7 @@ package struct ClusterExport: Sendable {
     for step in steps {
       if step.hasService {
         try await waitUntilReady(step.site)
+        await adviseOnFrontDoor(step.site)
       } else {
         await warnOfStrayExport(step.site)
       }
@@ -107,6 +108,13 @@ package struct ClusterExport: Sendable {
       )
     }
     return label
+  }
+
+  private func adviseOnFrontDoor(_ site: ContextCluster) async {
+    guard let found = try? await site.client.get(.services, key),
+      let advice = await FrontDoorAdvice(service: K8s.Service(found), site: site).text()
+    else { return }
+    session.note("note: \(advice)")
   }
 
   /// The ServiceExport stays, because its Service may follow, as in a restore.

@@ -126,14 +126,14 @@ package struct FlowListing: Sendable {
       case .accessRules: "no rule allows it"
       case .membership: "the caller is not in the slice"
       case .nodeFilter: "the caller's node drops it"
-      case nil: nil
+      case nil: flow.toCluster.isEmpty ? "the service has no endpoint" : nil
       }
     let port = flow.destination.split(separator: ":").last ?? ""
     let target = flow.service.map { "\($0):\(port)" } ?? flow.destination
     let cells = [
       String(flow.time.dropFirst(11).prefix(8)) + "Z", flow.cluster, flow.caller,
       flow.serviceAccount ?? "-", target + (flow.protocol == "TCP" ? "" : "/\(flow.protocol)"),
-      flow.toCluster, flow.rule ?? "-", "\(flow.connections)",
+      flow.toCluster.isEmpty ? "-" : flow.toCluster, flow.rule ?? "-", "\(flow.connections)",
       flow.outcome.rawValue + (reason.map { ": \($0)" } ?? ""),
     ]
     let wide = [flow.slice, flow.node ?? "-", flow.source ?? "-", flow.destination]

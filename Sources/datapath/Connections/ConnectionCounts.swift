@@ -32,6 +32,8 @@ public struct ConnectionCounts: Hashable, Sendable {
     public var outcome: Outcome
     public var stop: Stop?
     public var rule: String?
+    /// The called service if it has no endpoint. `destination` is then its ClusterIP.
+    public var emptyService: ServiceName?
 
     /// Stands for the callers of a front door.
     public static let frontDoor = "front-door"
@@ -115,7 +117,9 @@ extension ConnectionCounts {
         kind.outcome.rawValue, kind.stop?.rawValue, kind.rule,
       ]
       let numbers = [tally.count, Int64(clamping: tally.first), Int64(clamping: tally.last)]
-      return .array(texts.map { .string($0 ?? "") } + numbers.map(JSON.integer))
+      return .array(
+        texts.map { .string($0 ?? "") } + numbers.map(JSON.integer)
+          + (kind.emptyService.map { [.string("\($0)")] } ?? []))
     }
     return ["rows": .array(lists), "dropped": .integer(dropped)]
   }
@@ -140,6 +144,7 @@ extension ConnectionCounts {
         from: IPAddress(texts[0]), to: destination, transport, outcome,
         stop: Stop(rawValue: texts[5]), rule: NameRules.isLabel(texts[6]) ? texts[6] : nil)
       kind.caller = texts[1].isEmpty ? nil : texts[1].printable(limit: 320)
+      kind.emptyService = row.dropFirst(10).first?.string.flatMap { ServiceName($0) }
       add(kind, Tally(count: count, first: time(row[8]), last: max(time(row[8]), time(row[9]))))
     }
   }

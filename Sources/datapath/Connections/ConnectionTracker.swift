@@ -9,13 +9,16 @@ public struct ConnectionTracker: Sendable {
   public enum Post: Sendable {
     /// `FlowRules.script`: calls and their answers.
     case border
-    /// `FlowRules.filterTable`: calls before and after a node's filters. Only those that vanish between count.
+    /// `FlowRules.filterTable`: calls before and after a node's filters. Only those that vanish between count, and
+    /// those to empty ports.
     case filters
   }
 
   private struct Waiting: Sendable {
     var kind: ConnectionCounts.Kind
     var start: Now
+    /// The outcome if nothing comes back; `nil` if the protocol decides.
+    var fate: ConnectionCounts.Outcome?
   }
 
   private struct Border: Sendable {
@@ -32,6 +35,7 @@ public struct ConnectionTracker: Sendable {
 
   private let post: Post
   private var borders: [Border] = []
+  private var emptyPorts: [IPEndpoint: [(border: Int, port: SliceBorder.EmptyPort)]] = [:]
   private var waiting: [OpeningPacket.Ends: Waiting] = [:]
   private var counts = ConnectionCounts()
   /// The number that the next copy should have.
@@ -44,6 +48,12 @@ public struct ConnectionTracker: Sendable {
   public mutating func follow(_ new: [SliceBorder]) {
     borders = new.map { border in
       borders.first { $0.description == border } ?? Border(description: border)
+    }
+    emptyPorts = [:]
+    for (index, border) in new.enumerated() {
+      for port in border.emptyPorts {
+        emptyPorts[port.clusterIP, default: []].append((index, port))
+      }
     }
   }
 
@@ -78,7 +88,7 @@ public struct ConnectionTracker: Sendable {
       guard call.start.instant + (isStream ? Self.patience : Self.datagramPatience) <= now.instant
       else { continue }
       waiting[ends] = nil
-      end(call, as: isStream || call.kind.stop != nil ? .unanswered : .sent)
+      end(call, as: call.fate ?? (isStream || call.kind.stop != nil ? .unanswered : .sent))
     }
     // A dictionary keeps the room of a burst.
     if waiting.isEmpty { waiting = [:] }
@@ -93,8 +103,10 @@ public struct ConnectionTracker: Sendable {
   }
 
   private mutating func begin(_ ends: OpeningPacket.Ends, now: Now) {
+    let empty = emptyPorts[ends.server]?.first { $0.port.transport == ends.transport }
     guard waiting[ends] == nil,
-      let index = borders.firstIndex(where: { $0.description.isRemote(ends.server.address) })
+      let index = empty?.border
+        ?? borders.firstIndex(where: { $0.description.isRemote(ends.server.address) })
     else { return }
     guard waiting.count < Self.waitingLimit else { return counts.drop(1) }
     let (border, source) = (borders[index].description, ends.caller.address)
@@ -104,6 +116,14 @@ public struct ConnectionTracker: Sendable {
     var kind = ConnectionCounts.Kind(from: source, to: ends.server, ends.transport, .unanswered)
     kind.caller =
       border.doors.contains(source) ? ConnectionCounts.Kind.frontDoor : border.pods[source]
+    if let port = empty?.port {
+      // Other callers pass an exclusive diversion.
+      guard !port.isDropped || lookups.members.contains(source) else { return }
+      kind.emptyService = port.service
+      // The kernel limits the rate of refusals, so the caller may repeat its packet.
+      waiting[ends] = Waiting(kind: kind, start: now, fate: port.isDropped ? .unanswered : .refused)
+      return
+    }
     kind.rule = lookups.judge?.rule(.outbound, from: source, to: ends.server, ends.transport)
     if !lookups.members.contains(source), !border.memberRanges.hold(source) {
       (kind.stop, kind.rule) = (.membership, nil)

@@ -58,14 +58,38 @@ public enum FlowRules {
 
   /// Returns the table for a node's own network. It copies calls before and after all filters, and before they are translated.
   ///
+  /// A call to an empty port that kube-proxy refuses is copied after `dstnat`, so it stops counting with the first endpoint.
+  ///
   /// - Parameter link: the device that leads to the slices.
-  public static func filterTable(link: String) -> NFTable {
+  public static func filterTable(link: String, _ borders: [SliceBorder]) -> NFTable {
     let rules: [[NFTerm]] = [[.isNew, .to(link), .transport(6), .log(group: PacketLog.group)]]
-    return NFTable(
-      emptyTable.name,
-      chains: [
-        NFTable.Chain("before-filters", .filter, .forward, priority: -302, rules: rules),
-        NFTable.Chain("after-filters", .filter, .postrouting, priority: 90, rules: rules),
-      ])
+    var chains = [
+      NFTable.Chain("before-filters", .filter, .forward, priority: -302, rules: rules),
+      NFTable.Chain("after-filters", .filter, .postrouting, priority: 90, rules: rules),
+    ]
+    let ports = borders.flatMap(\.emptyPorts)
+    chains += copying(ports.filter(\.isDropped), "dropped", priority: -102)
+    chains += copying(ports.filter { !$0.isDropped }, "refused", priority: -98)
+    return NFTable(emptyTable.name, chains: chains)
+  }
+
+  private static func copying(_ ports: [SliceBorder.EmptyPort], _ name: String, priority: Int32)
+    -> [NFTable.Chain]
+  {
+    let rules = ports.compactMap { port -> [NFTerm]? in
+      let (endpoint, transport) = (port.clusterIP, port.transport)
+      return IPPrefix(endpoint.address, length: endpoint.address.family.bits).map {
+        [
+          .destination($0), .transport(transport.number), .port(endpoint.port),
+          .log(group: PacketLog.group),
+        ]
+      }
+    }
+    guard !rules.isEmpty else { return [] }
+    return [NFTable.Chain(name, rules: rules)]
+      + [ChainHook.prerouting, .output].map {
+        NFTable.Chain(
+          "\(name)-\($0.name)", .filter, $0, priority: priority, rules: [[.isNew, .goTo(name)]])
+      }
   }
 }

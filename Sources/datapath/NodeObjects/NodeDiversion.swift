@@ -21,6 +21,9 @@ public struct NodeDiversion: Hashable, Sendable {
   /// True if the slice's callers must never get the Service's own Pods. They wait while no target is left, and so does a
   /// caller that the node does not know. Such a diversion has no lease.
   public var isExclusive = false
+  /// True if `targets` also get the slice's connections for which kube-proxy has no endpoint. That needs no lease, because
+  /// kube-proxy comes first again with the Service's next Pod. Without targets, the node counts those connections.
+  public var isAfterProxy = false
 
   /// The most diversions of a slice on a node.
   public static let limit = 1_024
@@ -39,6 +42,11 @@ public struct NodeDiversion: Hashable, Sendable {
     self.targets = targets
     self.local = local
   }
+
+  /// True if it places no connection.
+  public var isIdle: Bool { targets.isEmpty && local.isEmpty && sessions.spares.isEmpty }
+  /// True if the node has no rule for it but that of the connection counts.
+  public var onlyCounts: Bool { isAfterProxy && isIdle && !isExclusive }
 
   /// Returns the length of a node's lists, if `count` diversions share `room` endpoints.
   public static func listLength(count: Int, room: Int) -> Int {
@@ -73,6 +81,7 @@ public struct NodeDiversion: Hashable, Sendable {
       "transport": .string(transport.rawValue), "permille": .integer(Int64(permille)),
       "targets": JSON.list(targets).unlessEmpty, "local": JSON.list(local).unlessEmpty,
       "weights": weights.json, "exclusive": isExclusive ? true : nil,
+      "afterProxy": isAfterProxy ? true : nil,
     ]
     return .object(members.merging(sessions.members) { $1 })
   }
@@ -88,7 +97,7 @@ public struct NodeDiversion: Hashable, Sendable {
       service: json.service, clusterIP: clusterIP, transport: transport, permille: Int(permille),
       sessions: try Sessions(json), targets: targets, local: local)
     weights = try ClusterWeights(in: json)
-    isExclusive = json["exclusive"] == true
+    (isExclusive, isAfterProxy) = (json["exclusive"] == true, json["afterProxy"] == true)
     if isExclusive { self.permille = 1_000 }
   }
 

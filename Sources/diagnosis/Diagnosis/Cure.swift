@@ -74,6 +74,7 @@ struct Cure {
       facts.exportFault != .networkPolicy
         ? ""
         : "Admit \(facts.range?.description ?? "the slice's range") with an ipBlock in a NetworkPolicy of the service."
+    case .connectionsDenied where facts.entry != nil: outsiderAdvice.text ?? ""
     case .connectionsFailing, .connectionsDenied: facts.callFault?.advice(range: facts.range) ?? ""
     case .connectionsNotCounted: ""
     case .noDataPath:
@@ -168,7 +169,7 @@ struct Cure {
     case .spreadShort, .spreadLimited: "starling explain spread/\(facts.deployment)"
     case .signerExpired: "starling revoke \(facts.grant)"
     case .quotaNearlyFull, .quotaFull: "starling slice grow \(facts.slice) \(cluster)"
-    case .connectionsDenied where facts.callFault != .workloadOutside:
+    case .connectionsDenied where facts.callFault != .workloadOutside && facts.entry != .label:
       "starling edit slice \(facts.slice)"
     case .exportConflict where facts.exportFault == .aliasSuffix:
       "starling edit slice \(facts.slice)"
@@ -215,6 +216,16 @@ struct Cure {
   private var kubectl: Template { "kubectl -n \(facts.namespace)" }
   private var port: String { facts.port.map { "port \($0)" } ?? "the port" }
   private var routeBack: Template { ": `ip route add \(facts.range) via \(facts.router)`" }
+
+  private var outsiderAdvice: Template {
+    let door: Template = "\(kubectl) annotate service \(facts.service) starling.dev/front-door=true"
+    let entry: Template =
+      facts.entry == .label
+      ? "give its namespace the label `starling.dev/slice=\(facts.slice)`"
+      : "add its namespace to the slice"
+    return
+      "If the caller is an ingress controller, open the Service's front door in \(cluster): `\(door)`. If another caller should reach the service, \(entry)."
+  }
 
   private var peerCure: (advice: String, command: Template) {
     (facts.silence ?? .noAnswer).cure(facts, in: cluster)

@@ -12,6 +12,8 @@ struct Facts: Equatable {
   enum Firewall: String { case ufw }
   enum ExportFault: String { case networkPolicy, aliasSuffix, aliasTaken }
   enum StateFault: String { case lost, sibling }
+  /// What a further namespace needs to enter a slice: only its label, or also a place in the slice's list.
+  enum Entry: String { case label, list }
 
   var origin: Origin?
   var silence: SilenceCause?
@@ -48,6 +50,7 @@ struct Facts: Equatable {
   var firewall: Firewall?
   var exportFault: ExportFault?
   var stateFault: StateFault?
+  var entry: Entry?
 }
 
 extension Facts {
@@ -97,7 +100,10 @@ extension Facts {
     case .firewallDropsForwarding: [.chain, .list(\.blocks) { IPPrefix($0) }, .firewall]
     case .firewallDropsConnections: [.chain, .choice(\.hook), .firewall]
     case .connectionsFailing, .connectionsDenied:
-      [.choice(\.callFault), .name(\.slice), .value(\.range) { IPPrefix($0) }]
+      [
+        .choice(\.callFault), .name(\.slice), .value(\.range) { IPPrefix($0) },
+        .name(\.namespace), .name(\.service), .choice(\.entry),
+      ]
     case .probeFailing, .probeNeverAnswered:
       [.choice(\.exportFault), .value(\.range) { IPPrefix($0) }]
     case .exportConflict: [.choice(\.exportFault), .name(\.slice)]

@@ -38,13 +38,8 @@ public enum StaleImports {
     return (withdrawn + unyielding).bounded.map { finding in
       var out = finding.attributed(to: cluster)
       // The other clusters have objects with the same labels.
-      if !out.command.isEmpty { out.command += " --context \(shellWord(context))" }
+      if !out.command.isEmpty { out.command += " --context \(context.shellWord)" }
       return out
     }
-  }
-
-  private static func shellWord(_ text: String) -> String {
-    let isPlain = text.allSatisfy { $0.isLetter || $0.isNumber || "-_.:/@".contains($0) }
-    return isPlain ? text : "'\(text.map { $0 == "'" ? #"'\''"# : "\($0)" }.joined())'"
   }
 }

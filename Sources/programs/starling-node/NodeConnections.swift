@@ -37,7 +37,8 @@ struct NodeConnections {
       }
       try kernel.loadFlowTable(
         watchesFilters
-          ? FlowRules.filterTable(link: NodePacketRules.hostLink) : FlowRules.emptyTable)
+          ? FlowRules.filterTable(link: NodePacketRules.hostLink, plan.borders)
+          : FlowRules.emptyTable)
       problem = nil
     } catch {
       problem = String("\(error)".prefix(512))

@@ -35,6 +35,7 @@ extension RouteWorld {
     for endpoint in endpoints where rest > 1e-9 {
       walk.ends[Self.cluster(of: endpoint), default: 0] += rest / Double(endpoints.count)
     }
+    if endpoints.isEmpty, !translatesFirst { _ = walk.run("pods-after-proxy", rest) }
     return walk.ends.filter { $0.value > 1e-9 }
   }
 

@@ -99,6 +99,7 @@ spec:
                             targets: {description: "Endpoints in other clusters, as address:port.", type: array, maxItems: 64, items: {type: string, maxLength: 72}}
                             local: {description: "The Service's own endpoints, for callers outside of the slice.", type: array, maxItems: 64, items: {type: string, maxLength: 72}}
                             exclusive: {description: "The slice's callers never get the Service's own endpoints, and unknown callers wait.", type: boolean}
+                            afterProxy: {description: "The targets also get the slice's connections for which kube-proxy has no endpoint. Without targets, the node counts those.", type: boolean}
                             weights:
                               description: The shares of the clusters among the targets. Absent if each target has the same share.
                               type: array

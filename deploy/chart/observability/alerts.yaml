@@ -88,7 +88,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the connections from {{ $labels.from }} to {{ $labels.namespace }}/{{ $labels.service }} in {{ $labels.to }} fail."
+          summary: "{{ $value | humanizePercentage }} of the connections from {{ $labels.from }} to {{ $labels.namespace }}/{{ $labels.service }}{{ with $labels.to }} in {{ . }}{{ end }} fail."
           description: "`starling doctor` names the cause, and `starling flows --failed` the callers. See docs/reference/doctor.md#connectionsfailing"
       - alert: StarlingChangeNotInForce
         expr: starling_change_pending_seconds > 60

@@ -6,7 +6,8 @@ internal import Slices
 
 /// The nftables table of a node's diversions, in its own network. It exists only while there are any.
 ///
-/// Exclusive diversions hold for as long as the table exists, and all others only during its `DiversionLease`.
+/// Exclusive diversions and the rules after kube-proxy's hold for as long as the table exists, and all others only during
+/// its `DiversionLease`.
 public struct DiversionRules: Hashable, Sendable {
   /// The table without chains: loading it deletes the table.
   public static let empty = NFTable("starling-divert")
@@ -18,6 +19,8 @@ public struct DiversionRules: Hashable, Sendable {
   private var chains: [NFTable.Chain] = []
   /// The rules that lead to exclusive diversions, for the Pods' packets and for those of the node's own programs.
   private var lasting: [ChainHook: [[NFTerm]]] = [:]
+  /// The same for the connections that kube-proxy has not translated.
+  private var afterProxy: [ChainHook: [[NFTerm]]] = [:]
   private var isLeased = true
 
   /// Creates rules without a diversion.
@@ -30,9 +33,10 @@ public struct DiversionRules: Hashable, Sendable {
   ///   - uplinks: see `KernelReader.uplinks`.
   init(_ slices: [SlicePart], own: Set<IPAddress>, stranded: Set<String>, uplinks: [String] = []) {
     var (fromPods, fromNode, fromOthers): ([[NFTerm]], [[NFTerm]], [[NFTerm]]) = ([], [], [])
-    for slice in slices where !slice.diversions.isEmpty {
+    for slice in slices where !slice.diversions.allSatisfy(\.onlyCounts) {
       var (ports, exclusive): ([[NFTerm]], [(match: [NFTerm], way: [NFTerm])]) = ([], [])
-      for (number, diversion) in slice.diversions.enumerated() {
+      var unserved: [(match: [NFTerm], way: [NFTerm])] = []
+      for (number, diversion) in slice.diversions.filter({ !$0.onlyCounts }).enumerated() {
         let (borrowed, local) = Self.choices(diversion, in: slice.cidr)
         let address = diversion.clusterIP.address
         let host = IPPrefix(address, length: address.family.bits).map { [NFTerm.destination($0)] }
@@ -43,6 +47,12 @@ public struct DiversionRules: Hashable, Sendable {
         } else {
           ports += add(name, borrowed.rules).map { match + [$0] }
         }
+        if diversion.isAfterProxy, !diversion.isExclusive {
+          var all = diversion
+          all.permille = 1_000
+          let rules = Self.choices(all, in: slice.cidr).borrowed.rules
+          unserved += add("all-\(number)-\(slice.key)", rules).map { (match, [$0]) }
+        }
         fromOthers += add("local-\(number)-\(slice.key)", local.rules).map { match + [$0] }
       }
       exclude(exclusive, in: slice, own: own, uplinks: uplinks)
@@ -50,6 +60,7 @@ public struct DiversionRules: Hashable, Sendable {
         "members-\(slice.key)", stranded.contains(slice.name) ? [] : slice.sources
       )
       chains.append(NFTable.Chain(name, rules: ports))
+      serveAfterProxy(unserved, in: slice, members: members, own: own)
       fromPods += members.map { [.sender($0), .goTo(name)] }
       if members.contains(where: own.contains) { fromNode.append([.jump(name)]) }
     }
@@ -90,17 +101,46 @@ public struct DiversionRules: Hashable, Sendable {
     }
   }
 
+  /// Other callers go on to kube-proxy's refusal. While one of them may be a new Pod of the slice, they wait instead.
+  ///
+  /// IPVS translates after these rules, so there they take all of the members' connections. Some releases of kube-proxy's
+  /// nftables mode refuse the node's own programs before any translation (`nftablesBaseChains` in kubernetes/kubernetes).
+  private mutating func serveAfterProxy(
+    _ ports: [(match: [NFTerm], way: [NFTerm])], in slice: SlicePart, members: [IPAddress],
+    own: Set<IPAddress>
+  ) {
+    guard !ports.isEmpty else { return }
+    let (choices, entry) = ("serving-\(slice.key)", "unserved-\(slice.key)")
+    let known: [[NFTerm]] = members.map { [.sender($0), .goTo(choices)] }
+    chains += [
+      NFTable.Chain(choices, rules: ports.map { $0.match + $0.way }),
+      NFTable.Chain(
+        entry, rules: known + (slice.expectsSources ? ports.map { $0.match + [.drop] } : [])),
+    ]
+    afterProxy[.prerouting, default: []].append([.jump(entry)])
+    if members.contains(where: own.contains) {
+      afterProxy[.output, default: []].append([.jump(choices)])
+    }
+  }
+
   public var isEmpty: Bool { chains.isEmpty }
 
   /// Returns the table. Only its base chains change when the lease is renewed.
   public func table(_ lease: DiversionLease) -> NFTable {
     guard !isEmpty else { return Self.empty }
-    let entries = [("pods", ChainHook.prerouting), ("node", .output)].map { name, hook in
+    let hooks = [("pods", ChainHook.prerouting), ("node", .output)]
+    let entries = hooks.map { name, hook in
       let rule: [NFTerm] = [.during(lease.period), .goTo("from-\(name)")]
       let rules = lasting[hook, default: []] + (isLeased ? [rule] : [])
       return NFTable.Chain(name, .nat, hook, priority: Self.priority, rules: rules)
     }
-    return NFTable(Self.empty.name, chains: chains + entries)
+    // The kernel leaves the NAT chains at the first binding (`nf_nat_inet_fn`).
+    let late = hooks.compactMap { name, hook in
+      afterProxy[hook].map {
+        NFTable.Chain("\(name)-after-proxy", .nat, hook, priority: Self.priority + 2, rules: $0)
+      }
+    }
+    return NFTable(Self.empty.name, chains: chains + entries + late)
   }
 
   /// Adds a chain unless it has no rules, and returns the statement that goes to it.

@@ -62,8 +62,10 @@ struct DoorRules {
           let host = IPPrefix(address, length: address.family.bits),
           let last = end(door)
         else { return nil }
-        let number: UInt8 = target.transport == .tcp ? 6 : target.transport == .udp ? 17 : 132
-        return [.destination(host), .transport(number), .port(target.endpoint.port), last]
+        return [
+          .destination(host), .transport(target.transport.number), .port(target.endpoint.port),
+          last,
+        ]
       }
     }
   }

@@ -69,14 +69,8 @@ struct EndpointChoice: Hashable, Sendable {
     return known + [[.isAmong(others), renewal, .accept]] + new + [[renewal]]
   }
 
-  /// Matches the transport protocol, whose number is IANA's.
-  var match: NFTerm {
-    switch transport {
-    case .tcp: .transport(6)
-    case .udp: .transport(17)
-    case .sctp: .transport(132)
-    }
-  }
+  /// Matches the transport protocol.
+  var match: NFTerm { .transport(transport.number) }
 
   private func clients(of endpoint: String) -> NFTerm.Senders {
     let hash = StableHash.of("\(name) \(transport.rawValue) \(endpoint)")

@@ -127,6 +127,14 @@ public enum NodePacketRules {
       cidr: slice.cidr, blocks: slice.blocks, members: slice.sources + links.map(\.address),
       filter: filter(slice, attachments))
     for link in links { out.pods[link.address] = "\(link.namespace)/\(link.pod)" }
+    for diversion in slice.diversions
+    where diversion.targets.isEmpty && (diversion.isAfterProxy || diversion.isExclusive) {
+      guard let service = diversion.service else { continue }
+      out.emptyPorts.append(
+        .init(
+          service: service, diversion.clusterIP, diversion.transport,
+          isDropped: diversion.isExclusive))
+    }
     return out
   }
 

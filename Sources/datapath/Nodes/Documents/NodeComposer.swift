@@ -46,15 +46,14 @@ public struct NodeComposer: Sendable {
     var end: Rank?
   }
 
-  /// Diversions that only note clients are the first to be left out, and exclusive ones the last.
+  /// Diversions that only count or note clients are the first to be left out, and exclusive ones the last.
   private struct Rank: Comparable, Sendable {
     var level: Int
     var address: IPEndpoint
 
     init(_ diversion: NodeDiversion) {
-      let isIdle =
-        diversion.targets.isEmpty && diversion.local.isEmpty && diversion.sessions.spares.isEmpty
-      (level, address) = (diversion.isExclusive ? 0 : isIdle ? 2 : 1, diversion.clusterIP)
+      level = diversion.isExclusive ? 0 : diversion.onlyCounts ? 3 : diversion.isIdle ? 2 : 1
+      address = diversion.clusterIP
     }
 
     static func < (a: Self, b: Self) -> Bool {
@@ -171,8 +170,9 @@ public struct NodeComposer: Sendable {
     }
     diversions.forget { input in
       input.diversions.compactMap(\.service).contains { name in
-        changed.contains(ObjectID(.services, ObjectKey(namespace: name.namespace, name: name.name)))
-          || changed.contains(ObjectID(.namespaces, ObjectKey(name: name.namespace)))
+        [name.name, name.derivedName].contains {
+          changed.contains(ObjectID(.services, ObjectKey(namespace: name.namespace, name: $0)))
+        } || changed.contains(ObjectID(.namespaces, ObjectKey(name: name.namespace)))
       }
     }
   }
@@ -293,7 +293,8 @@ public struct NodeComposer: Sendable {
     _ lists: [(Int, [NodeDiversion])], to out: inout WrittenPart, _ objects: ClusterObjects
   ) {
     let (count, slice) = (lists.reduce(0) { $0 + $1.1.count }, out.part.name)
-    let most = NodeDiversion.listLength(count: count, room: Self.diversionRoom)
+    let placing = lists.reduce(0) { $0 + $1.1.count { !$0.onlyCounts } }
+    let most = NodeDiversion.listLength(count: placing, room: Self.diversionRoom)
     let end =
       count <= NodeDiversion.limit
       ? nil : lists.flatMap { $1.map(Rank.init) }.sorted()[NodeDiversion.limit]

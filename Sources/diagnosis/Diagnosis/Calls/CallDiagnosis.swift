@@ -120,6 +120,10 @@ public struct CallDiagnosis: Sendable {
       return near.first { found[$0].object == object && found[$0].code == "OutsideClientsUnserved" }
     case .nodeFilter: return first([.nodeAgentFailing], where: isAtCaller)
     case .goneAddress: return first([.noReadyEndpoints]) { $0.object == object }
+    case .noEndpoint:
+      return found.firstIndex {
+        $0.object == object && $0.code == FindingCode.noReadyEndpoints.rawValue
+      }
     case nil: break
     }
     let isCut = member.report?.failedPaths[FindingCode.tunnelDown.rawValue]?.contains(calls.to)
@@ -205,6 +209,11 @@ public struct CallDiagnosis: Sendable {
         "the host of \(member.cluster) connects itself, so check what it forwards: its firewall's sets and marks, and its policy routing"
     }
     facts.range = view.slices[calls.slice]?.network?.cidr
+    if facts.callFault == .podOutside, facts.range != nil, let name = ServiceName(calls.service) {
+      let namespaces = view.slices[calls.slice]?.member(member.cluster)?.namespaces
+      (facts.namespace, facts.service) = (name.namespace, name.name)
+      facts.entry = namespaces == [SliceMember.everyNamespace] ? .label : .list
+    }
     var out = Finding(
       cause == .accessRules || cause == .membership ? .connectionsDenied : .connectionsFailing,
       calls.service.isEmpty ? "service" : "service/\(calls.service)",
@@ -218,6 +227,7 @@ public struct CallDiagnosis: Sendable {
 /// The known cause of failing connections. It selects the cure.
 enum CallFault: String {
   case accessRules, podOutside, workloadOutside, nodeFilter, unknownPort, goneAddress, goneService
+  case noEndpoint
 
   init(_ cause: FailingCalls.Cause, isKubernetes: Bool) {
     switch cause {
@@ -226,6 +236,7 @@ enum CallFault: String {
     case .nodeFilter: self = .nodeFilter
     case .unknownPort: self = .unknownPort
     case .goneAddress: self = .goneAddress
+    case .noEndpoint: self = .noEndpoint
     }
   }
 
@@ -239,6 +250,7 @@ enum CallFault: String {
       "Allow egress to \(range?.description ?? "the slice") in the caller's NetworkPolicy, or in its node's firewall."
     case .unknownPort: "Call an exported port, or add this one to the service."
     case .goneAddress: "Let the caller look the name up again, or restart it."
+    case .noEndpoint: "Start a Pod of the service in a cluster that its traffic policy allows."
     case .goneService: "Export the service again, or stop the caller."
     }
   }

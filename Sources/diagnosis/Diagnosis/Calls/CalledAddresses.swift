@@ -1,4 +1,5 @@
 internal import Base
+internal import Connections
 internal import Slices
 
 /// Finds the service behind a slice address. It remembers addresses that have gone, for as long as clients call them.
@@ -22,8 +23,16 @@ struct CalledAddresses: Sendable {
   ///
   /// Reading all exports is costly, so it happens every 5 s at most, and sooner only for an unknown address.
   mutating func target(
-    of address: IPAddress, in view: ClustersetView, cluster: String, now: Instant
+    of call: ConnectionCounts.Kind, in view: ClustersetView, cluster: String, now: Instant
   ) -> (target: Target, isGone: Bool)? {
+    if let name = call.emptyService {
+      // A namespace is in one slice of a cluster.
+      let slice = view.slices(of: cluster).first {
+        $0.service(name) != nil && $0.member(cluster)?.includes(namespace: name.namespace) == true
+      }
+      return slice.map { (Target(slice: $0.name, cluster: "", service: name, seenAt: now), false) }
+    }
+    let address = call.destination.address
     let lifetime: Duration = targets[address]?.seenAt == readAt ? .seconds(5) : .milliseconds(500)
     if readAt.map({ $0 + lifetime <= now }) ?? true { read(view, cluster: cluster, now: now) }
     targets[address]?.calledAt = now

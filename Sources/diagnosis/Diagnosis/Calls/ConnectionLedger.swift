@@ -26,6 +26,7 @@ public struct ConnectionLedger: Sendable {
     public var slice: String
     /// The called service; `nil` for addresses that belong to none.
     public var service: ServiceName?
+    /// Empty for the calls that found no endpoint.
     public var to: String
   }
 
@@ -62,8 +63,7 @@ public struct ConnectionLedger: Sendable {
     var balances: [CallHistory.Way: (route: Route, answers: Int64, failures: Int64)] = [:]
     for (kind, tally) in counts.rows.sorted(by: { $0.value.first < $1.value.first }) {
       guard
-        let (target, isGone) = addresses.target(
-          of: kind.destination.address, in: view, cluster: cluster, now: now)
+        let (target, isGone) = addresses.target(of: kind, in: view, cluster: cluster, now: now)
       else {
         drop(tally.count)
         continue
@@ -110,6 +110,7 @@ public struct ConnectionLedger: Sendable {
     _ kind: ConnectionCounts.Kind, _ target: CalledAddresses.Target, isGone: Bool
   ) -> FailingCalls.Cause? {
     if isGone { return .goneAddress }
+    if kind.emptyService != nil { return .noEndpoint }
     let port = kind.destination.port
     let isExported =
       target.ports.isEmpty

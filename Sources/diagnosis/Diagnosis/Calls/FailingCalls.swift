@@ -9,12 +9,13 @@ public struct FailingCalls: Codable, Hashable, Sendable {
     case unknownPort
     /// No export has the address any more.
     case goneAddress
+    case noEndpoint
   }
 
   public var slice = ""
   /// The `namespace/name`; empty if the addresses belong to no service, or the reader is not a member of the slice.
   public var service = ""
-  /// The exporter.
+  /// The exporter; empty for calls that found no endpoint.
   public var to = ""
   /// A `Cause`, or that of a later release.
   var cause: String?
@@ -42,6 +43,7 @@ public struct FailingCalls: Codable, Hashable, Sendable {
     case .nodeFilter: "the caller's node drops them before they reach the slice"
     case .unknownPort: "the service does not export that port"
     case .goneAddress: "no export has that address any more"
+    case .noEndpoint: "the service has no endpoint for them"
     case nil: nil
     }
   }
@@ -58,7 +60,8 @@ public struct FailingCalls: Codable, Hashable, Sendable {
     let counts = [(refused, "refused"), (unanswered, "unanswered")].filter { $0.0 > 0 }
     let nameless = slice.isEmpty ? "a service" : "addresses of no service"
     let name = service.isEmpty ? nameless : service.printable(limit: 128)
-    return "connections from \(cluster) to \(name) in \(to.printable(limit: 63)) fail: "
+    let place = to.isEmpty ? "" : " in \(to.printable(limit: 63))"
+    return "connections from \(cluster) to \(name)\(place) fail: "
       + counts.map { "\($0) \($1)" }.joined(separator: " and ") + " in \(seconds) s"
       + (answered > 0 ? ", beside \(answered) answered in the last minute" : "")
   }

@@ -16,8 +16,9 @@ public struct Flow: Codable, Hashable, Sendable {
   public var frontDoor: Bool?
   /// The `namespace/name`; `nil` if the address belongs to no service.
   public var service: String?
+  /// Empty if the service had no endpoint.
   public var toCluster: String
-  /// The slice address and the port.
+  /// The slice address and the port; without an endpoint, the ClusterIP.
   public var destination: String
   public var `protocol`: String
   /// The access rule that allows them.

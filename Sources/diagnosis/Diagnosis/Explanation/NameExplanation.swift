@@ -108,7 +108,7 @@ extension Explanation {
     guard local.failingCalls.isEmpty, local.recentCalls.contains(where: { $0.answered > 0 }) else {
       return
     }
-    let counts = local.recentCalls.prefix(8).map {
+    let counts = local.recentCalls.filter { !$0.to.isEmpty }.prefix(8).map {
       "\($0.answered) of \($0.answered + $0.refused + $0.unanswered) to \($0.to)"
     }
     add(.passed, title, "answered in the last minute: " + counts.joined(separator: ", "))

@@ -33,6 +33,7 @@ struct BorrowedEndpoints {
   private var name: ServiceName { borrower.imported.service }
   private var owner: ObjectID { ObjectID(reader.configuration.imports, reader.key) }
   var addresses: Set<IPAddress> { Set(backends.keys) }
+  var hasReady: Bool { backends.values.contains { $0.listing == .ready } }
 
   init(_ borrower: Borrower, _ ordinary: OrdinaryRoutes, gatewayImports: [GatewayImport]) {
     (self.borrower, rules) = (borrower, ordinary.delivery.rules)
@@ -64,6 +65,8 @@ struct BorrowedEndpoints {
     guard route.port.transport == .udp, gateways == nil, !borrower.platform.translatesFirst else {
       return
     }
+    // MetalLB announces a Service that has a serving endpoint (`EndpointCanServe` in metallb/metallb).
+    if pods == .none, rules.selected.withoutPods != .ready { return }
     let holders = route.targets(.sessionHolders)
     add(holders, index, as: .flowsOnly)
     for target in holders where rules.readers == .meshes {

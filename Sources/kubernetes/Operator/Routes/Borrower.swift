@@ -18,6 +18,8 @@ struct Borrower {
     var hasKubeProxy: Bool
     /// True if the CRDs have exclusive diversions.
     var mayExclude: Bool
+    /// True if all agents are of a release that knows them, and diversions after kube-proxy.
+    var allAgentsReport: Bool
 
     /// True if another program translates ClusterIPs before a node agent sees the packet.
     var translatesFirst: Bool { translation > .afterAgent }
@@ -35,6 +37,7 @@ struct Borrower {
         let mode = reader[ObjectID(.configMaps, key)]?.json.at("data", "kube-proxy-replacement")
         if mode == "true" || mode == "strict" { translation = .withoutKubeProxy }
       }
+      allAgentsReport = mayExclude && reader.allAgentsReport
       isLabelled = reader.namespace?.labels[ObjectNames.slice] == slice.name
       hasMesh = reader.namespace?.hasMesh == true
       isSliceMeshed = reader.meshedSlices.contains(slice.name)

@@ -16,8 +16,9 @@ enum Delivery: Equatable, Sendable {
   /// Diversions do not reach the clients: the cluster has no agents, the network plugin or a mesh chooses first, or the
   /// namespace has no label.
   case proxyOnly
-  /// The Service has outside clients, which cannot reach other clusters.
-  case exposed
+  /// The Service has outside clients, which cannot reach other clusters. Their load balancer may take a ready endpoint as a
+  /// sign that this cluster serves. So it lists none of another cluster if diversions reach all of the slice's clients.
+  case exposed(isDiverted: Bool)
   /// With `span=true` the user says that all clients can use borrowed endpoints.
   case spanning(isDiverted: Bool)
   /// The same, while kube-proxy needs no borrowed endpoint: each port has an own Pod, and agents divert.
@@ -46,20 +47,24 @@ enum Delivery: Equatable, Sendable {
       case allClients
     }
 
-    /// How an endpoint is listed, by the state of the Service's own Pods. Without any, a selected endpoint is ready.
+    /// How an endpoint is listed, by the state of the Service's own Pods.
     struct Listings {
       var ready: BorrowedListing
       var terminating: BorrowedListing
+      var withoutPods: BorrowedListing
 
-      init(_ ready: BorrowedListing, _ terminating: BorrowedListing) {
-        (self.ready, self.terminating) = (ready, terminating)
+      init(
+        _ ready: BorrowedListing, _ terminating: BorrowedListing,
+        _ withoutPods: BorrowedListing = .ready
+      ) {
+        (self.ready, self.terminating, self.withoutPods) = (ready, terminating, withoutPods)
       }
 
       subscript(pods: Borrower.Pods.State) -> BorrowedListing {
         switch pods {
         case .ready: ready
         case .terminating: terminating
-        case .none: .ready
+        case .none: withoutPods
         }
       }
     }
@@ -98,9 +103,10 @@ enum Delivery: Equatable, Sendable {
       Rules(
         chooser: .proxy, readers: .nobody, selected: .init(.serving, .ready), successor: reserve,
         lastResort: withheld, yieldsTo: .ready)
-    case .exposed:
+    case .exposed(let isDiverted):
       Rules(
-        chooser: .proxy, readers: .nobody, selected: withheld, successor: withheld,
+        chooser: .proxy, readers: .nobody,
+        selected: .init(.withheld, .withheld, isDiverted ? .withheld : .ready), successor: withheld,
         lastResort: withheld, yieldsTo: .serving)
     case .spanning(let isDiverted):
       Rules(
@@ -145,7 +151,7 @@ enum Delivery: Equatable, Sendable {
       } else if service.internalTrafficPolicy == "Local" {
         .nodeLocal
       } else if !isSpanning, service.isReachedFromOutside {
-        .exposed
+        .exposed(isDiverted: mayHide && !platform.isSliceMeshed && platform.allAgentsReport)
       } else if !isSpanning, isDiverted, mayHide, platform.isSliceMeshed, hasOwnPods,
         pods.contains(.terminating)
       {

@@ -19,7 +19,7 @@ enum DerivedEndpoints {
 
   /// Returns the labels of one.
   static func labels(of service: ServiceName, in slice: String) -> [String: String] {
-    let derived = ImportPlanner.derivedName(service)
+    let derived = service.derivedName
     return [ObjectNames.slice: slice, importLabel: service.name, ObjectNames.serviceName: derived]
   }
 }

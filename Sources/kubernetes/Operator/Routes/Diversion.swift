@@ -16,6 +16,16 @@ struct Diversion: Hashable, Sendable {
   /// True if kube-proxy alone would give the right shares. It outlasts a handover on nodes that keep sessions.
   var isOnlyForSessions = false
 
+  /// True if it has targets for the connections that kube-proxy would refuse.
+  var servesAfterProxy: Bool { rule.isAfterProxy && !rule.targets.isEmpty }
+
+  /// The same without the connections that it takes before kube-proxy.
+  var onlyAfterProxy: Diversion {
+    var out = Diversion(slice: slice, rule: rule)
+    out.rule.permille = 0
+    return out
+  }
+
   func hasPort(of other: Diversion) -> Bool {
     (rule.clusterIP, rule.transport) == (other.rule.clusterIP, other.rule.transport)
   }
@@ -64,7 +74,8 @@ extension Borrower {
     route.selection.excludesLocal && platform.mayExclude
   }
 
-  /// Without own Pods, kube-proxy places all clients, unless the order excludes this cluster or it would miss the weights.
+  /// Without own Pods, kube-proxy places all clients, unless the order excludes this cluster, it would miss the weights, or
+  /// the Service lists no borrowed endpoint.
   /// A Service with an affinity always has a diversion, so that nodes know its clients when the shares change.
   private func divert(_ route: Route, from own: [IPEndpoint], to role: Route.Role) -> [Diversion] {
     guard let selection = role == .selected ? route.selection : route.selectionWithoutOwnPods else {
@@ -102,6 +113,7 @@ extension Borrower {
         sessions: Sessions(affinitySeconds: affinitySeconds, spares: spares.sorted()),
         targets: used, local: readers == .proxy && !far.isEmpty ? near : [])
       (rule.weights, rule.isExclusive) = (used.isEmpty ? ClusterWeights() : weights, isExclusive)
+      rule.isAfterProxy = near.isEmpty && delivery.rules.selected.withoutPods != .ready
       return Diversion(
         slice: slice.name, rule: rule, isHandover: near.isEmpty && !isNeeded,
         isOnlyForSessions: isLasting && !isNeeded && (near.isEmpty || far.isEmpty))

@@ -142,7 +142,7 @@ struct ImportedEndpoints {
       ObjectNames.slice: slice.name, MCS.serviceNameLabel: name,
       MCS.sourceClusterLabel: export.cluster,
     ]
-    if isProxied { labels[ObjectNames.serviceName] = ImportPlanner.derivedName(service.service) }
+    if isProxied { labels[ObjectNames.serviceName] = service.service.derivedName }
     if service.type == .headless, copyName == nil, export.cluster == cluster {
       labels[ObjectNames.serviceName] = reverseName
     }
@@ -179,7 +179,7 @@ struct ImportedEndpoints {
   private func derivedObject(
     _ suffix: some StringProtocol, _ family: IPAddress.Family, _ ports: [JSON], _ endpoints: [JSON]
   ) -> DesiredObject {
-    let name = "\(ImportPlanner.derivedName(service.service))-\(suffix)"
+    let name = "\(service.service.derivedName)-\(suffix)"
     return DesiredObject(
       endpointSlice: ObjectKey(namespace: service.service.namespace, name: name),
       labels: DerivedEndpoints.labels(of: service.service, in: slice.name), family, ports: ports,

@@ -39,7 +39,7 @@ struct NodeDiversions: Sendable {
       let remoteOnly = routes[service]?.remoteOnlyDiversions ?? []
       let returns = remoteOnly.compactMap { diversion -> Entry? in
         guard let last = old.first(where: { $0.diversion.hasPort(of: diversion) }),
-          last.diversion.rule.permille == 1000,
+          last.diversion.rule.permille == 1000 || last.diversion.servesAfterProxy,
           let end = last.hasPod ? last.end : now + Self.returnTime, now < end
         else { return nil }
         return Entry(diversion: diversion, end: end, hasPod: true)
@@ -53,11 +53,29 @@ struct NodeDiversions: Sendable {
         let last = old.first { $0.diversion.hasPort(of: diversion) }
         let end = last.flatMap { $0.diversion.isHandover ? $0.end : now + Self.handoverTime }
         if let end, now < end { return Entry(diversion: diversion, end: end) }
-        return diversion.isOnlyForSessions ? Entry(diversion: diversion) : nil
+        if diversion.isOnlyForSessions { return Entry(diversion: diversion) }
+        return diversion.servesAfterProxy ? Entry(diversion: diversion.onlyAfterProxy) : nil
       }
       new += returns
+      new += Self.lingering(old, beside: new, now: now)
+      // Nodes count the calls to the remaining ports without an endpoint.
+      let empty = (routes[service]?.emptyPorts ?? []).filter { port in
+        !new.contains { $0.diversion.hasPort(of: port) }
+      }
+      new += empty.map { Entry(diversion: $0) }
       (entries[service], ends[service]) = (new.isEmpty ? nil : new, new.compactMap(\.end).min())
       return old != new
+    }
+  }
+
+  /// Returns the diversions after kube-proxy that nothing replaces. They stay until it has the Service's new endpoints.
+  private static func lingering(_ old: [Entry], beside new: [Entry], now: Instant) -> [Entry] {
+    old.compactMap { last in
+      guard last.diversion.servesAfterProxy,
+        !new.contains(where: { $0.diversion.hasPort(of: last.diversion) }),
+        let end = last.hasPod ? last.end : now + returnTime, now < end
+      else { return nil }
+      return Entry(diversion: last.diversion.onlyAfterProxy, end: end, hasPod: true)
     }
   }
 
@@ -70,7 +88,8 @@ struct NodeDiversions: Sendable {
   /// sessions, so it leaves them to kube-proxy where it can.
   func copies(of slice: String, for node: String) -> [NodeDiversion] {
     let listed = entries.sorted { $0.key < $1.key }.flatMap(\.value).filter {
-      $0.diversion.slice == slice && (!$0.diversion.isOnlyForSessions || $0.end != nil)
+      $0.diversion.slice == slice && !$0.diversion.rule.onlyCounts
+        && (!$0.diversion.isOnlyForSessions || $0.end != nil)
     }
     let most = NodeDiversion.listLength(count: listed.count, room: Self.endpointLimit)
     let ranked =

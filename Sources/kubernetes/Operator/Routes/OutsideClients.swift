@@ -25,6 +25,13 @@ enum OutsideClients {
       rules.readers != .allClients || service.object.spec["externalTrafficPolicy"] == "Local"
     {
       out.append(unserved(by: service))
+    } else if borrower.delivery == .exposed(isDiverted: false), !borrower.remote.isEmpty {
+      out.append(misled(by: borrower))
+    } else if rules.readers == .proxy, borrower.hasServingPod, borrowed.hasReady {
+      let note =
+        "with \(ObjectNames.span)=true, kube-proxy now has endpoints of other clusters beside the local Pods, "
+        + "and clients outside of the slice can fail on them. If the Service has such clients, remove the annotation"
+      out.append(risk(for: service, note))
     }
     guard !borrowed.addresses.isEmpty, borrower.delivery != .leavingWithMesh else { return out }
     if rules.readers == .meshes || rules.readers == .proxy {
@@ -55,6 +62,19 @@ enum OutsideClients {
       service.object, .services, isWarning: true, reason: "OutsideClientsUnserved", note: note)
   }
 
+  private static func misled(by borrower: Borrower) -> EventRecorder.Statement {
+    let note =
+      "if its Pods here stop, this Service lists the endpoints of other clusters as ready, because node agents "
+      + "cannot redirect all clients of the slice. Outside clients cannot reach those. If its load balancer or DNS "
+      + "controller reads EndpointSlices, let it check the port instead, or annotate the Service with "
+      + "\(ObjectNames.span)=false and call \(borrower.imported.service.clustersetName) from the slice"
+    return risk(for: borrower.service, note)
+  }
+
+  private static func risk(for service: K8s.Service, _ note: String) -> EventRecorder.Statement {
+    .init(service.object, .services, isWarning: true, reason: "OutsideClientsAtRisk", note: note)
+  }
+
   static func closedDoor(of service: K8s.Service, because reason: String) -> EventRecorder.Statement
   {
     limitedDoor(of: service, "\(ObjectNames.frontDoor) has no effect, because \(reason)")
@@ -68,35 +88,6 @@ enum OutsideClients {
 }
 
 extension K8s.Service {
-  var wantsFrontDoor: Bool { annotations[ObjectNames.frontDoor] == "true" }
-
-  /// True if clients outside of the cluster reach the Service through its nodes or a load balancer.
-  var isReachedFromOutside: Bool {
-    ["NodePort", "LoadBalancer"].contains(object.spec["type"]?.string ?? "")
-      || object.spec["externalIPs"]?.array?.isEmpty == false || hasDirectBalancer
-  }
-
-  /// True if a cloud's load balancers send straight to the Pods. Google's controller refuses a ready endpoint without a
-  /// node (kubernetes/ingress-gce, `pkg/neg/syncers/utils.go`), and Amazon's skips one without a Pod
-  /// (kubernetes-sigs/aws-load-balancer-controller, `pkg/backend/endpoint_resolver.go`).
-  var hasDirectBalancer: Bool {
-    let types = [
-      "service.beta.kubernetes.io/aws-load-balancer-nlb-target-type",
-      "alb.ingress.kubernetes.io/target-type",
-    ]
-    return annotations["cloud.google.com/neg-status"] != nil
-      || types.contains { annotations[$0] == "ip" }
-      || annotations["service.beta.kubernetes.io/aws-load-balancer-type"] == "nlb-ip"
-  }
-
-  /// The reason why no front door helps the clients of its load balancer, as a sentence without its full stop.
-  var needsOwnPods: String? {
-    if hasDirectBalancer { return "Its cloud sends them straight to Pods" }
-    return object.spec["externalTrafficPolicy"] == "Local"
-      ? "With externalTrafficPolicy: Local, unlike Cluster, they get only the Pods of the node that they reach"
-      : nil
-  }
-
   /// See `ServiceExport.outside`.
   var outsideReach: OutsideReach? {
     wantsFrontDoor && needsOwnPods == nil ? .frontDoor : isReachedFromOutside ? .local : nil

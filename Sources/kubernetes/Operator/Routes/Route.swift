@@ -100,6 +100,8 @@ public struct ServiceRoutes: Equatable, Sendable {
   /// For each port with a ready Pod, the diversion of all connections to other clusters, if those serve as well. Nodes use
   /// it after the Service's first Pod is ready, until kube-proxy lists that Pod.
   var remoteOnlyDiversions: [Diversion] = []
+  /// For each port of either name without an endpoint, a diversion that only counts.
+  var emptyPorts: [Diversion] = []
   /// What nodes do with the outside clients of the ordinary name.
   var door: NodeDoor?
   /// The ports that gateways lead to other clusters.

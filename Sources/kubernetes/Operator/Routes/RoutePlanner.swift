@@ -1,5 +1,6 @@
 internal import Base
 internal import Kubernetes
+internal import NodeObjects
 internal import Slices
 
 /// Computes the routes of one service. It is the operator's only code that matches ports and applies the traffic policy.
@@ -47,11 +48,38 @@ struct RoutePlanner {
       let isBorrowed = borrower?.delivery.rules.chooser == .proxy
       out.failovers = failovers(borrowed: isBorrowed ? borrower?.ports ?? [] : [])
     }
+    let unserved = out.imported.filter {
+      signed.ports.contains($0.port) && $0.selection.shares.isEmpty
+    }
+    out.emptyPorts = counting(unserved, at: ImportPlanner.addresses(of: signed, reader))
     guard let borrower else { return out }
     let ordinary = ordinaryRoutes(borrower)
+    if borrower.delivery.rules.chooser == .proxy, !borrower.awaitsPods {
+      let unserved = zip(ordinary.routes, borrower.pods).filter {
+        $1.state == .none && $0.selection.shares.isEmpty
+      }
+      out.emptyPorts += counting(unserved.map(\.0), at: borrower.clusterIPs)
+    }
     (out.diversions, out.remoteOnlyDiversions) = borrower.diversions(for: ordinary.routes)
     out.ordinary = ordinary
     return out
+  }
+
+  /// Returns the diversions by which nodes count the calls that kube-proxy refuses.
+  private func counting(_ routes: [Route], at addresses: [IPAddress]) -> [Diversion] {
+    guard !routes.isEmpty, path == .nodes, let translation = reader.translation,
+      translation <= .afterAgent
+    else { return [] }
+    return routes.flatMap { route in
+      addresses.map { address in
+        var rule = NodeDiversion(
+          service: signed.service, clusterIP: IPEndpoint(address, port: route.port.port),
+          transport: route.port.transport, permille: 0, sessions: Sessions(), targets: [], local: []
+        )
+        rule.isAfterProxy = true
+        return Diversion(slice: slice.name, rule: rule)
+      }
+    }
   }
 
   /// The exports' ports whose number the import lacks, because it has an older port of that name.

@@ -1,6 +1,6 @@
 internal import Base
 internal import Kubernetes
-public import Slices
+internal import Slices
 
 /// Plans the objects of an imported service: a ServiceImport, the EndpointSlices of each exporter, and a derived Service
 /// through which kube-proxy carries the traffic (KEP-1645).
@@ -35,12 +35,6 @@ public struct ImportPlanner {
     return out.isEmpty ? [.v4] : out
   }
 
-  /// Returns the name of the derived Service. A local Service may already have the import's name.
-  public static func derivedName(_ service: ServiceName) -> String {
-    let digits = String(StableHash.of("\(service)"), radix: 16)
-    return "starling-" + String(repeating: "0", count: 16 - digits.utf8.count) + digits
-  }
-
   /// Marks a ServiceImport whose derived Service has left the namespace, until a user removes the mark.
   static let movedKey = "starling.dev/moved"
 
@@ -55,7 +49,7 @@ public struct ImportPlanner {
   }
 
   private static func derived(_ reader: ServiceReader) -> K8s.Service? {
-    let (name, home) = (derivedName(reader.service), reader.configuration.home)
+    let (name, home) = (reader.service.derivedName, reader.configuration.home)
     return reader.get(K8s.Service.self, ObjectKey(namespace: reader.service.namespace, name: name))
       ?? reader.get(K8s.Service.self, ObjectKey(namespace: home, name: name))
   }
@@ -65,7 +59,7 @@ public struct ImportPlanner {
   private mutating func plan(isDisplaced: Bool) {
     let (key, id) = (reader.key, ObjectID(reader.configuration.imports, reader.key))
     let labels = [ObjectNames.slice: slice.name]
-    let derived = ObjectKey(namespace: key.namespace, name: Self.derivedName(service.service))
+    let derived = ObjectKey(namespace: key.namespace, name: service.service.derivedName)
     let addresses = Self.addresses(of: service, reader)
     let families = Self.families(of: service, among: reader.families, first: addresses.first)
     // The Service in the peers' namespace stays until its replacement exists, because a quota may refuse that.
@@ -128,7 +122,7 @@ public struct ImportPlanner {
   private var usesOwnPods: Bool {
     reader.writtenEndpointSlices.map(\.labels).contains {
       $0[MCS.sourceClusterLabel] == reader.cluster
-        && $0[ObjectNames.serviceName] == Self.derivedName(service.service)
+        && $0[ObjectNames.serviceName] == service.service.derivedName
     }
   }
 

@@ -30,7 +30,7 @@ struct NameCopy {
       $0.isActive(cluster) && $0.member(cluster)?.includes(namespace: name.namespace) == true
     }
     isHidden = !owners.isEmpty && !owners.contains { $0.name == slice.name }
-    key = ObjectKey(namespace: home, name: ImportPlanner.derivedName(name))
+    key = ObjectKey(namespace: home, name: name.derivedName)
   }
 
   /// Returns the service's routes, the objects of its `HomeImport` if it has one, and a ServiceImport with its EndpointSlices.

@@ -145,7 +145,7 @@ struct NameNotes {
       + "\(ImportPlanner.movedKey)-`"
     add(
       "QuotaSpared",
-      "the Service \(ImportPlanner.derivedName(input.name)) is in \(input.reader.configuration.home), to spare this "
+      "the Service \(input.name.derivedName) is in \(input.reader.configuration.home), to spare this "
         + "namespace's quota. If an Ingress or a route needs it here, free a place and run `\(command(true))`"
         + (hasMoved ? accept : ""), isWarning: hasMoved)
   }

@@ -149,7 +149,7 @@ struct ServiceQuotas: Sendable {
     let name = ServiceName(
       namespace: service.namespace, name: ServiceIndex.service(of: service.object).name)
     if service.isPlaceholder { return Use(kind: .name, service: name) }
-    return service.isOurs && service.name == ImportPlanner.derivedName(name)
+    return service.isOurs && service.name == name.derivedName
       ? Use(kind: .address, service: name) : nil
   }
 

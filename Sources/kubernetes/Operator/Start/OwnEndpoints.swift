@@ -16,7 +16,7 @@ struct OwnEndpoints {
     else { return nil }
     let service = ServiceIndex.service(of: part.object)
     let prefix = ImportedEndpoints.name(service.name, from: cluster)
-    let copy = ImportPlanner.derivedName(service) + prefix.dropFirst(service.name.count)
+    let copy = service.derivedName + prefix.dropFirst(service.name.count)
     guard part.name.hasPrefix(prefix + "-") || part.name.hasPrefix(copy + "-") else { return nil }
     (self.part, self.service) = (part, service)
   }

@@ -2,6 +2,22 @@ public import Base
 
 /// One family of a slice, at a place where connections leave for other clusters: a node, a host or a gateway.
 public struct SliceBorder: Hashable, Sendable {
+  /// A port of a ClusterIP whose service has no endpoint for the slice's callers.
+  public struct EmptyPort: Hashable, Sendable {
+    public var service: ServiceName
+    public var clusterIP: IPEndpoint
+    public var transport: TransportProtocol
+    /// True if the node drops the calls. Otherwise kube-proxy refuses them.
+    public var isDropped: Bool
+
+    public init(
+      service: ServiceName, _ clusterIP: IPEndpoint, _ transport: TransportProtocol, isDropped: Bool
+    ) {
+      (self.service, self.clusterIP) = (service, clusterIP)
+      (self.transport, self.isDropped) = (transport, isDropped)
+    }
+  }
+
   public var cidr: IPPrefix
   /// Those of this cluster.
   public var blocks: [IPPrefix]
@@ -14,6 +30,7 @@ public struct SliceBorder: Hashable, Sendable {
   public var pods: [IPAddress: String] = [:]
   /// The members that stand for the callers of front doors.
   public var doors: Set<IPAddress> = []
+  public var emptyPorts: [EmptyPort] = []
 
   public init(cidr: IPPrefix, blocks: [IPPrefix], members: [IPAddress], filter: AccessFilter?) {
     (self.cidr, self.blocks, self.members, self.filter) = (cidr, blocks, members, filter)

@@ -1,3 +1,4 @@
+internal import Base
 internal import Replication
 
 /// The names of the registers that the slice model uses (the table in `docs/` has the writers).
@@ -120,6 +121,13 @@ public struct ServiceName: Hashable, Comparable, Sendable, CustomStringConvertib
     self.name = name
   }
 
+  /// Reads `namespace/name`; `nil` unless both are DNS labels.
+  public init?(_ text: String) {
+    let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+    guard parts.count == 2, parts.allSatisfy(NameRules.isLabel) else { return nil }
+    self.init(namespace: parts[0], name: parts[1])
+  }
+
   public static func < (a: Self, b: Self) -> Bool {
     a.namespace == b.namespace ? a.name < b.name : a.namespace < b.namespace
   }
@@ -129,6 +137,12 @@ public struct ServiceName: Hashable, Comparable, Sendable, CustomStringConvertib
 
   /// The DNS name of KEP-1645.
   public var clustersetName: String { "\(name).\(namespace).svc.\(NameRules.clustersetZone)" }
+
+  /// The name of an import's derived Service in Kubernetes. A local Service may already have the import's name.
+  public var derivedName: String {
+    let digits = String(StableHash.of(description), radix: 16)
+    return "starling-" + String(repeating: "0", count: 16 - digits.utf8.count) + digits
+  }
 }
 
 extension SlicePath {

@@ -50,6 +50,15 @@ public enum TransportProtocol: String, CaseIterable, Hashable, Comparable, Senda
   case udp = "UDP"
   case sctp = "SCTP"
 
+  /// IANA's protocol number.
+  public var number: UInt8 {
+    switch self {
+    case .tcp: 6
+    case .udp: 17
+    case .sctp: 132
+    }
+  }
+
   public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 

@@ -156,7 +156,7 @@ import Testing
     #expect(
       try await eventually {
         let imported = try await lab.get(.serviceImports, "web", in: 1)
-        let web = ImportPlanner.derivedName(ServiceName(namespace: lab.namespace, name: "web"))
+        let web = ServiceName(namespace: lab.namespace, name: "web").derivedName
         let derived = try await lab.get(.services, web, in: 1)
         return imported?.spec["ips"]?.array?.count == 1 && imported?.status["conditions"] != nil
           && derived?.metadata["ownerReferences"] != nil

@@ -117,7 +117,7 @@ import Testing
       try await lab.service("web", in: 0)
       try await lab.export("web", in: 0)
       let server = try #require(lab.clusters[1].fake)
-      let web = ImportPlanner.derivedName(ServiceName(namespace: lab.namespace, name: "web"))
+      let web = ServiceName(namespace: lab.namespace, name: "web").derivedName
       #expect(
         await eventually {
           server.edit { api in

@@ -73,7 +73,7 @@ import Testing
   @Test(arguments: KubernetesLab.Servers.available)
   func aLocalTrafficPolicyDropsNoTraffic(_ servers: KubernetesLab.Servers) async throws {
     try await KubernetesLab.with(servers) { lab in
-      let derived = ImportPlanner.derivedName(ServiceName(namespace: lab.namespace, name: "web"))
+      let derived = ServiceName(namespace: lab.namespace, name: "web").derivedName
       // The second cluster uses remote Pods until it has its own.
       for exporter in 0..<2 {
         try await lab.service("web", spec: ["internalTrafficPolicy": "Local"], in: exporter)
