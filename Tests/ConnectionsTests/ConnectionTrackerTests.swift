@@ -55,7 +55,7 @@ import Testing
     }
     copies.send(Copies.packet(Copies.syn, to: "10.96.0.9", transport: 17), hook: 0)
     var tracker = copies.tracker
-    #expect(copies.outcomes(after: 5) == (isDropped ? ["unanswered": 1] : ["refused": 2]))
+    #expect(copies.outcomes(after: 5) == [isDropped ? "unanswered" : "refused": 1])
     tracker.settle(now: Now(instant: .zero + .seconds(5), wallMilliseconds: 5_000))
     #expect(Set(ConnectionCounts(tracker.take().json).rows.keys.map(\.emptyService)) == [web])
   }

@@ -76,6 +76,8 @@ class Doors(Case):
         member, outsider = node.pod("member", "shop"), node.pod("outsider", "other")
         self.serve(node.pod("own", "shop"), "own")
         self.serve(b.nodes[0].pod("web", "shop", export=77), "web")
+        # A node has a default route, and only a packet with a route meets kube-proxy's refusal.
+        node.host.ip(f"route add {self.cluster_ip} dev pod4")
         service = f"{family.table} daddr {self.cluster_ip} tcp dport 80"
         node.host.check(["nft", (
             f"table {family.table} proxy {{ chain services {{ type nat hook prerouting priority dstnat; }}; "

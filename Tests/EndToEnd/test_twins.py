@@ -163,7 +163,7 @@ def test_a_cluster_ip_loses_its_last_pod_and_gets_a_new_one(twins):
 def test_without_a_pod_outside_clients_are_refused_at_once(twins):
     with twins.calls(["outsider"], ["new"]) as calls:
         twins.here.scale(0)
-        twins.wait_for_borrowed("ready")
+        twins.here.settle(0)
         since = time.time() + REACTION_SECONDS
         time.sleep(2 * REACTION_SECONDS)
     refused = {one.target for one in calls.all if one.began > since and one.error == "ConnectionRefusedError"}

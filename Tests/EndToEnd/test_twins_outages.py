@@ -126,10 +126,11 @@ def test_the_first_pod_returns_without_a_peer(twins):
         twins.here.scale(0)
         twins.here.settle(0)
         calls.wait_for_answers(SERVICE, "there", clients=["member"])
-        twins.wait_for_borrowed("ready")
+        eventually(lambda: not twins.shares_of_diversions() - {0}, WAIT_SECONDS, "the end of the handover", 0.5)
         with stopped(PEER):
             twins.here.scale(1)
             calls.wait_for_answers(count=40)
+            calls.wait_for_answers(SERVICE, "here")
 
 
 def test_a_spanning_service_rolls_out_without_a_peer(spanning, weighted):
@@ -168,6 +169,7 @@ def test_a_spanning_service_keeps_its_diverted_flows(spanning, weighted):
 
 
 def test_doctor_cures_a_first_pod_that_nothing_has_followed(twins):
+    twins.here.apply(*services(type="ClusterIP"))
     twins.here.scale(0)
     twins.here.settle(0)
     twins.wait_for_borrowed("ready")
@@ -181,7 +183,7 @@ def test_doctor_cures_a_first_pod_that_nothing_has_followed(twins):
             assert finding["command"].endswith("--context eu")
             subprocess.run(finding["command"].split(), check=True)
         assert reported("FailbackStalled") == {}
-        with twins.calls(modes=["new"]) as calls:
+        with twins.calls(PODS, ["new"]) as calls:
             calls.wait_for_answers(SERVICE, "here", count=40)
 
 

@@ -1,8 +1,10 @@
 import Base
 import Kubernetes
+import Netlink
 import NodeObjects
 import Nodes
 import Operator
+import Rulesets
 import Slices
 import Testing
 
@@ -51,8 +53,44 @@ import Testing
     var world = try world()
     world.setPods(.none, of: 0)
     try world.settle(for: 60)
+    world.export(0, from: "b", count: 3)
+    try world.settle()
     world.setPods(.ready, of: 0)
     #expect(try world.arrivals() == ["a": 1])
+  }
+
+  @Test func nodesLookForFlowsToPodsThatHaveGone() throws {
+    let port = ServicePort(name: "main", port: 80, transport: .udp)
+    var world = try RouteWorld(
+      .agents, [.init(name: "web", spec: ["type": "NodePort"], ports: [port])])
+    func sweeps(after change: (inout RouteWorld) -> Void) throws -> Bool {
+      let old = try #require(try world.plans["node"]).flowTargets
+      change(&world)
+      try world.settle()
+      return try #require(try world.plans["node"]).flowTargets.families(after: old) == [.v4]
+    }
+    #expect(try sweeps { $0.setPods(.none, of: 0) })
+    #expect(try !sweeps { $0.export(0, from: "b", count: 3) })
+    #expect(try sweeps { $0.export(0, from: "b", count: 1) })
+  }
+
+  @Test func theCallersKeepTryingSilentClusters() throws {
+    var world = try world()
+    world.setPods(.none, of: 0)
+    try world.settle(for: 60)
+    #expect(try world.arrivals(answering: []).keys.sorted() == ["b", "c"])
+  }
+
+  @Test func aKernelWithoutRandomNumbersFailsOverToo() throws {
+    var world = try world()
+    world.setPods(.none, of: 0)
+    try world.settle()
+    let table = try #require(try world.plans["node"]).diversionBlocks.table(
+      DiversionLease(now: world.world.now))
+    let terms = table.chains.flatMap(\.rules).joined().map { "\($0)" }
+    #expect(terms.count { $0.hasPrefix("target") } == 1)
+    #expect(!terms.contains { $0.hasPrefix("chance") || $0.hasPrefix("during") })
+    #expect(table.chains.contains { $0.name == "pods-after-proxy" })
   }
 
   @Test(arguments: [TransportProtocol.tcp, .udp])

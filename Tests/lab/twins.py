@@ -125,11 +125,14 @@ class Twins:
     def _is_local(self) -> bool:
         networks = self.here.items("nodenetworks")
         is_applied = all(one["status"].get("observedGeneration") == one["metadata"]["generation"] for one in networks)
-        parts = [part for one in networks for part in one["spec"].get("slices", [])]
-        return is_applied and all(
-            not diversion["service"].startswith(f"{self.here.namespace}/")
-            for part in parts + [one["spec"] for one in self.here.items("nodetables")]
-            for diversion in part.get("diversions", []))
+        return is_applied and not self.shares_of_diversions()
+
+    def shares_of_diversions(self) -> set[int]:
+        """The permille values that nodes divert before kube-proxy."""
+        parts = [part for one in self.here.items("nodenetworks") for part in one["spec"].get("slices", [])]
+        return {diversion["permille"] for part in parts + [one["spec"] for one in self.here.items("nodetables")]
+                for diversion in part.get("diversions", [])
+                if diversion["service"].startswith(f"{self.here.namespace}/")}
 
     def wait_for_borrowed(self, condition: str, exists: bool = True) -> None:
         """Waits until a borrowed endpoint has this condition, or until none has."""

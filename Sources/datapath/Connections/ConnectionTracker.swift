@@ -117,8 +117,8 @@ public struct ConnectionTracker: Sendable {
     kind.caller =
       border.doors.contains(source) ? ConnectionCounts.Kind.frontDoor : border.pods[source]
     if let port = empty?.port {
-      // Other callers pass an exclusive diversion.
-      guard !port.isDropped || lookups.members.contains(source) else { return }
+      // Other callers never get an endpoint of another cluster.
+      guard lookups.members.contains(source) else { return }
       kind.emptyService = port.service
       // The kernel limits the rate of refusals, so the caller may repeat its packet.
       waiting[ends] = Waiting(kind: kind, start: now, fate: port.isDropped ? .unanswered : .refused)

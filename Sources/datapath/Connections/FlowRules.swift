@@ -59,6 +59,7 @@ public enum FlowRules {
   /// Returns the table for a node's own network. It copies calls before and after all filters, and before they are translated.
   ///
   /// A call to an empty port that kube-proxy refuses is copied after `dstnat`, so it stops counting with the first endpoint.
+  /// IPVS translates later, so there it counts until the peer has removed the port.
   ///
   /// - Parameter link: the device that leads to the slices.
   public static func filterTable(link: String, _ borders: [SliceBorder]) -> NFTable {

@@ -45,6 +45,10 @@ public struct NodeDiversion: Hashable, Sendable {
 
   /// True if it places no connection.
   public var isIdle: Bool { targets.isEmpty && local.isEmpty && sessions.spares.isEmpty }
+  /// True if it has targets for the connections that kube-proxy would refuse.
+  public var servesAfterProxy: Bool { isAfterProxy && !targets.isEmpty }
+  /// True if kube-proxy alone would send its callers to the wrong Pods, or to none. Nodes leave such diversions out last.
+  public var isEssential: Bool { isExclusive || servesAfterProxy }
   /// True if the node has no rule for it but that of the connection counts.
   public var onlyCounts: Bool { isAfterProxy && isIdle && !isExclusive }
 

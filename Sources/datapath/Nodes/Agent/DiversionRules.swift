@@ -71,10 +71,10 @@ public struct DiversionRules: Hashable, Sendable {
     ]
   }
 
-  /// Returns the rules of the exclusive diversions alone, with one target each. They need no lease and no further kernel module.
+  /// Returns the rules of the essential diversions alone, with one target each. They need no lease and no further kernel module.
   static func blocks(in slices: [SlicePart], own: Set<IPAddress>, uplinks: [String]) -> Self {
     var out = Self(
-      slices.map { $0.exclusivePart(targets: 1) }, own: own, stranded: [], uplinks: uplinks)
+      slices.map { $0.essentialPart(targets: 1) }, own: own, stranded: [], uplinks: uplinks)
     out.isLeased = false
     return out
   }
@@ -168,11 +168,12 @@ public struct DiversionRules: Hashable, Sendable {
 }
 
 extension SlicePart {
-  /// Returns the part with its exclusive diversions alone, each with at most this many targets.
-  func exclusivePart(targets: Int) -> SlicePart {
+  /// Returns the part with its essential diversions alone, each with at most this many targets.
+  func essentialPart(targets: Int) -> SlicePart {
     var out = self
-    out.diversions = diversions.filter(\.isExclusive).map {
+    out.diversions = diversions.filter(\.isEssential).map {
       var block = $0
+      if !block.isExclusive { block.permille = 0 }
       block.targets = targets == 0 ? [] : $0.sample(targets, for: "\(nodeAddress)").targets
       (block.local, block.sessions) = ([], Sessions())
       return block

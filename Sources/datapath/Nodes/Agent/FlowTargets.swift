@@ -25,6 +25,9 @@ public struct FlowTargets: Hashable, Sendable {
   private var closed: [IPEndpoint: IPPrefix] = [:]
   /// At a node: the slice of each address with an exclusive diversion. Its callers keep no flow to a local Pod.
   private var exclusive: [IPEndpoint: Callers] = [:]
+  /// At a node: the targets of each address for which kube-proxy has no endpoint. Some of its releases end no flow to such
+  /// an address (`CleanStaleEntries` in kubernetes/kubernetes, `pkg/proxy/conntrack/cleanup.go`).
+  private var afterProxy: [IPEndpoint: Set<IPEndpoint>] = [:]
 
   /// See `NodeFailover.dropped`.
   private var dropped: [IPEndpoint: Set<IPEndpoint>] = [:]
@@ -43,6 +46,9 @@ public struct FlowTargets: Hashable, Sendable {
     }
     for slice in document.slices {
       for diversion in slice.diversions where diversion.transport == .udp {
+        if diversion.servesAfterProxy {
+          afterProxy[diversion.clusterIP] = Set(diversion.targets + diversion.sessions.spares)
+        }
         if diversion.isExclusive {
           exclusive[diversion.clusterIP] = Callers(
             range: slice.cidr, sources: Set(slice.sources), outsiders: Set(slice.outsiders))
@@ -64,20 +70,21 @@ public struct FlowTargets: Hashable, Sendable {
     let excluded = exclusive.filter {
       old.exclusive[$0]?.outsiders.isDisjoint(with: $1.sources) != true
     }.keys.map(\.address.family)
-    return Set(affected.map(\.network.family) + diverted + excluded)
+    let replaced = afterProxy.filter { old.afterProxy[$0]?.isSubset(of: $1) != true }.keys
+    return Set(
+      affected.map(\.network.family) + diverted + excluded + replaced.map(\.address.family))
   }
 
   public func outdates(_ flow: TrackedFlow) -> Bool {
     let called = IPEndpoint(flow.destination, port: flow.port)
+    let target = IPEndpoint(flow.target, port: flow.targetPort)
+    if afterProxy[called]?.contains(target) == false { return true }
     if let range = closed[called] { return range.contains(flow.target) }
     if let callers = exclusive[called], !callers.range.contains(flow.target) {
       return callers.sources.contains(flow.source)
     }
-    if let gone = dropped[called] {
-      return gone.contains(IPEndpoint(flow.target, port: flow.targetPort))
-    }
+    if let gone = dropped[called] { return gone.contains(target) }
     return ranges.contains { $0.contains(flow.target) && !$0.contains(flow.destination) }
-      && !open.contains(
-        Way(port: flow.port, target: IPEndpoint(flow.target, port: flow.targetPort)))
+      && !open.contains(Way(port: flow.port, target: target))
   }
 }

@@ -123,7 +123,7 @@ public struct NodeFailover: Hashable, Sendable {
     var out = diversion
     out.targets.removeAll(where: gone.contains)
     // Its callers have no other place, and should not wait for the next probe after a recovery.
-    if diversion.isExclusive, out.targets.isEmpty { return diversion }
+    if diversion.isEssential, out.targets.isEmpty { return diversion }
     out.sessions.spares.removeAll(where: gone.contains)
     if !diversion.isExclusive, diversion.permille < 1_000 || out.targets.isEmpty {
       let parts = diversion.weights.parts(of: diversion.targets)

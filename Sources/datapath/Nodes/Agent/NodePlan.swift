@@ -169,7 +169,7 @@ public struct NodePlan: Hashable, Sendable {
       own: own, ended: ended, probed: probed)
     // An exclusive diversion also holds in a slice that the node does not serve.
     let blocked = all.filter { slice in !document.slices.contains { $0.key == slice.key } }.map {
-      $0.exclusivePart(targets: 0)
+      $0.essentialPart(targets: 0)
     }
     diversionRules = DiversionRules(
       document.slices + blocked, own: own, stranded: stranded, uplinks: uplinks)

@@ -52,7 +52,9 @@ public struct NodeComposer: Sendable {
     var address: IPEndpoint
 
     init(_ diversion: NodeDiversion) {
-      level = diversion.isExclusive ? 0 : diversion.onlyCounts ? 3 : diversion.isIdle ? 2 : 1
+      level =
+        diversion.isExclusive
+        ? 0 : diversion.isEssential ? 1 : diversion.onlyCounts ? 4 : diversion.isIdle ? 3 : 2
       address = diversion.clusterIP
     }
 

@@ -74,7 +74,8 @@ extension ServiceRoutes {
     }
     delivered.gateways = gateways
     if borrower.platform.divertsClients, let route = ordinary?.mainRoute {
-      let rule = diversions.filter { !$0.isHandover || $0.servesAfterProxy }.map(\.rule).first {
+      let rule = diversions.filter { !$0.isHandover || $0.rule.servesAfterProxy }.map(\.rule).first
+      {
         ($0.clusterIP.port, $0.transport) == (route.port.port, route.port.transport)
       }
       delivered.permille = rule?.permille ?? 0

@@ -16,12 +16,9 @@ struct Diversion: Hashable, Sendable {
   /// True if kube-proxy alone would give the right shares. It outlasts a handover on nodes that keep sessions.
   var isOnlyForSessions = false
 
-  /// True if it has targets for the connections that kube-proxy would refuse.
-  var servesAfterProxy: Bool { rule.isAfterProxy && !rule.targets.isEmpty }
-
   /// The same without the connections that it takes before kube-proxy.
   var onlyAfterProxy: Diversion {
-    var out = Diversion(slice: slice, rule: rule)
+    var out = self
     out.rule.permille = 0
     return out
   }

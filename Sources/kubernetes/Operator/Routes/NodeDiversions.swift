@@ -39,7 +39,7 @@ struct NodeDiversions: Sendable {
       let remoteOnly = routes[service]?.remoteOnlyDiversions ?? []
       let returns = remoteOnly.compactMap { diversion -> Entry? in
         guard let last = old.first(where: { $0.diversion.hasPort(of: diversion) }),
-          last.diversion.rule.permille == 1000 || last.diversion.servesAfterProxy,
+          last.diversion.rule.permille == 1000 || last.diversion.rule.servesAfterProxy,
           let end = last.hasPod ? last.end : now + Self.returnTime, now < end
         else { return nil }
         return Entry(diversion: diversion, end: end, hasPod: true)
@@ -50,11 +50,15 @@ struct NodeDiversions: Sendable {
           return Entry(
             diversion: diversion, hasPod: remoteOnly.contains { $0.hasPort(of: diversion) })
         }
-        let last = old.first { $0.diversion.hasPort(of: diversion) }
-        let end = last.flatMap { $0.diversion.isHandover ? $0.end : now + Self.handoverTime }
+        let last = old.first {
+          $0.diversion.hasPort(of: diversion) && !$0.diversion.rule.onlyCounts
+        }
+        // kube-proxy would give the flows that the node ends to the last Pod again.
+        let begins = last.map { !$0.diversion.isHandover } ?? diversion.rule.servesAfterProxy
+        let end = begins ? now + Self.handoverTime : last?.end
         if let end, now < end { return Entry(diversion: diversion, end: end) }
         if diversion.isOnlyForSessions { return Entry(diversion: diversion) }
-        return diversion.servesAfterProxy ? Entry(diversion: diversion.onlyAfterProxy) : nil
+        return diversion.rule.servesAfterProxy ? Entry(diversion: diversion.onlyAfterProxy) : nil
       }
       new += returns
       new += Self.lingering(old, beside: new, now: now)
@@ -71,11 +75,13 @@ struct NodeDiversions: Sendable {
   /// Returns the diversions after kube-proxy that nothing replaces. They stay until it has the Service's new endpoints.
   private static func lingering(_ old: [Entry], beside new: [Entry], now: Instant) -> [Entry] {
     old.compactMap { last in
-      guard last.diversion.servesAfterProxy,
+      guard last.diversion.rule.servesAfterProxy,
         !new.contains(where: { $0.diversion.hasPort(of: last.diversion) }),
         let end = last.hasPod ? last.end : now + returnTime, now < end
       else { return nil }
-      return Entry(diversion: last.diversion.onlyAfterProxy, end: end, hasPod: true)
+      var diversion = last.diversion.onlyAfterProxy
+      diversion.isHandover = false
+      return Entry(diversion: diversion, end: end, hasPod: true)
     }
   }
 

@@ -28,8 +28,8 @@ struct TablePlanner: Sendable {
     var diverted: Set<ServiceName> = []
     /// Those of them whose diversions have targets.
     var leaving: Set<ServiceName> = []
-    /// The number of each service's exclusive diversions.
-    var exclusive: [ServiceName: Int] = [:]
+    /// The number of each service's essential diversions.
+    var essential: [ServiceName: Int] = [:]
     /// The number of endpoints in the fallbacks of each service, and of all.
     var fallbackSizes: [ServiceName: Int] = [:]
     var fallbackSize = 0
@@ -80,9 +80,9 @@ struct TablePlanner: Sendable {
     var out = table.remotes.truncated.map {
       "the nodes' access filters have no room for all endpoints of \($0); calls to the rest have no rule"
     }
-    if table.exclusive.values.reduce(0, +) > NodeDiversion.limit {
+    if table.essential.values.reduce(0, +) > NodeDiversion.limit {
       out.append(
-        "nodes keep clients from local Pods at \(NodeDiversion.limit) ports; at further ports, an order that leaves out this cluster has no effect"
+        "nodes divert clients at \(NodeDiversion.limit) ports; at further ports, an order that leaves out this cluster has no effect, and a Service that is reached from outside does not fail over"
       )
     }
     if let first = table.lackingFallbacks.min() {
@@ -184,8 +184,8 @@ struct TablePlanner: Sendable {
     var own = diversions.all(of: service, in: name).map { $0.sample(Self.listLimit, for: "") }
     if own.isEmpty { own = table.inherited.diversions(of: service, in: name, pass) }
     if own.isEmpty { table.diverted.remove(service) } else { table.diverted.insert(service) }
-    let exclusive = own.count(where: \.isExclusive)
-    table.exclusive[service] = exclusive > 0 ? exclusive : nil
+    let essential = own.count(where: \.isEssential)
+    table.essential[service] = essential > 0 ? essential : nil
     table.leaving.remove(service)
     if own.contains(where: { !$0.targets.isEmpty }) { table.leaving.insert(service) }
     table.shards.set(own.map(TableEntry.diversion), for: .diversions(service))
