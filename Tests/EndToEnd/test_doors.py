@@ -1,5 +1,6 @@
 """A node lets callers outside of the slice reach the endpoints of one Service, with real packets."""
 
+import contextlib
 import socket
 
 import pytest
@@ -100,6 +101,38 @@ class Doors(Case):
         own = self.at(family.pod(0, 4))
         node.host.check(["nft", f"add rule {family.table} proxy services {service} dnat to {own}"])
         self.assertEqual([self.outcome(pod, self.cluster_ip) for pod in (member, outsider)], ["own", "own"])
+
+    def test_only_the_flows_of_members_leave_a_pod_that_kube_proxy_has_dropped(self):
+        family = self.family
+        a, _, _ = self.sides(self.overlay)
+        node = a.nodes[0]
+        callers, own = (node.pod("member", "shop"), node.pod("outsider", "other")), node.pod("own", "shop")
+        node.host.check(["nft", (
+            f"table {family.table} proxy {{ chain services {{ type nat hook prerouting priority dstnat; "
+            f"{family.table} daddr {self.cluster_ip} udp dport 80 dnat to {self.at(family.pod(0, 4))}; }}; }}")])
+        a.start()
+
+        def is_answered(link):
+            try:
+                link.send(b"hello")
+                return link.recv(9) == b"hello"
+            except OSError:
+                return False
+
+        with wire.Echo(own, 80), contextlib.ExitStack() as stack:
+            links = [stack.enter_context(wire.open_socket(pod, self.cluster_ip, socket.SOCK_DGRAM)) for pod in callers]
+            for link in links:
+                link.settimeout(1)
+                link.connect((self.cluster_ip, 80))
+                clusters.eventually(lambda link=link: is_answered(link), 30, "a flow", 0.1)
+            node.settings = {"diversions": [{"clusterIP": self.at(self.cluster_ip), "transport": "UDP",
+                                             "permille": 1000, "afterProxy": True,
+                                             "targets": [self.at(family.at("b", 77))]}]}
+            node.host.check(["nft", f"flush chain {family.table} proxy services"])
+            self.assertTrue(is_answered(links[0]))
+            a.write()
+            clusters.eventually(lambda: not is_answered(links[0]), 30, "the end of the member's flow", 0.1)
+            self.assertTrue(is_answered(links[1]))
 
 
 @pytest.mark.full

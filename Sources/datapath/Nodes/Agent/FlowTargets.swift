@@ -18,6 +18,11 @@ public struct FlowTargets: Hashable, Sendable {
     var outsiders: Set<IPAddress>
   }
 
+  private struct Replacement: Hashable, Sendable {
+    var sources: Set<IPAddress>
+    var targets: Set<IPEndpoint>
+  }
+
   /// At a gateway that translates: the ranges of its slices, and the ways into them.
   private var ranges: [IPPrefix] = []
   private var open: Set<Way> = []
@@ -26,8 +31,9 @@ public struct FlowTargets: Hashable, Sendable {
   /// At a node: the slice of each address with an exclusive diversion. Its callers keep no flow to a local Pod.
   private var exclusive: [IPEndpoint: Callers] = [:]
   /// At a node: the targets of each address for which kube-proxy has no endpoint. Some of its releases end no flow to such
-  /// an address (`CleanStaleEntries` in kubernetes/kubernetes, `pkg/proxy/conntrack/cleanup.go`).
-  private var afterProxy: [IPEndpoint: Set<IPEndpoint>] = [:]
+  /// an address (`CleanStaleEntries` in kubernetes/kubernetes, `pkg/proxy/conntrack/cleanup.go`). Callers outside of the
+  /// slice have no other place, and keep their flows.
+  private var afterProxy: [IPEndpoint: Replacement] = [:]
 
   /// See `NodeFailover.dropped`.
   private var dropped: [IPEndpoint: Set<IPEndpoint>] = [:]
@@ -47,7 +53,9 @@ public struct FlowTargets: Hashable, Sendable {
     for slice in document.slices {
       for diversion in slice.diversions where diversion.transport == .udp {
         if diversion.servesAfterProxy {
-          afterProxy[diversion.clusterIP] = Set(diversion.targets + diversion.sessions.spares)
+          afterProxy[diversion.clusterIP] = Replacement(
+            sources: Set(slice.sources), targets: Set(diversion.targets + diversion.sessions.spares)
+          )
         }
         if diversion.isExclusive {
           exclusive[diversion.clusterIP] = Callers(
@@ -70,7 +78,9 @@ public struct FlowTargets: Hashable, Sendable {
     let excluded = exclusive.filter {
       old.exclusive[$0]?.outsiders.isDisjoint(with: $1.sources) != true
     }.keys.map(\.address.family)
-    let replaced = afterProxy.filter { old.afterProxy[$0]?.isSubset(of: $1) != true }.keys
+    let replaced = afterProxy.filter {
+      old.afterProxy[$0]?.targets.isSubset(of: $1.targets) != true
+    }.keys
     return Set(
       affected.map(\.network.family) + diverted + excluded + replaced.map(\.address.family))
   }
@@ -78,7 +88,11 @@ public struct FlowTargets: Hashable, Sendable {
   public func outdates(_ flow: TrackedFlow) -> Bool {
     let called = IPEndpoint(flow.destination, port: flow.port)
     let target = IPEndpoint(flow.target, port: flow.targetPort)
-    if afterProxy[called]?.contains(target) == false { return true }
+    if let new = afterProxy[called], new.sources.contains(flow.source),
+      !new.targets.contains(target)
+    {
+      return true
+    }
     if let range = closed[called] { return range.contains(flow.target) }
     if let callers = exclusive[called], !callers.range.contains(flow.target) {
       return callers.sources.contains(flow.source)
