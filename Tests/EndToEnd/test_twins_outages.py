@@ -130,7 +130,7 @@ def test_the_first_pod_returns_without_a_peer(twins):
         with stopped(PEER):
             twins.here.scale(1)
             calls.wait_for_answers(count=40)
-            calls.wait_for_answers(SERVICE, "here")
+            calls.wait_for_answers(SERVICE, "here", modes=["new", "udp"])
 
 
 def test_a_spanning_service_rolls_out_without_a_peer(spanning, weighted):
@@ -251,8 +251,11 @@ def test_a_cut_while_the_api_server_is_down(lab, twins):
         with contextlib.ExitStack() as stack:
             eu.cut()
             stack.callback(eu.heal)
-            eu.control_plane.stop("kube-apiserver")
-            stack.callback(eu.control_plane.start, "kube-apiserver")
+            # With leader election, which the lab lacks, the controller manager exits when it loses the API server.
+            # One that went on could miss the nodes' leases afterwards, and withdraw the Pods of both twins.
+            for component in ("kube-controller-manager", "kube-apiserver"):
+                eu.control_plane.stop(component)
+                stack.callback(eu.control_plane.start, component)
             calls.wait_for_answers(count=LASTING)
         eventually(lambda: eu.kubectl("get", "--raw", "/readyz"), WAIT_SECONDS, "the API server", 1)
         calls.wait_for_answers(count=LASTING)

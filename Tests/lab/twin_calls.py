@@ -15,6 +15,8 @@ from .request_stream import HELD_UP_SECONDS, NEAR_SECONDS, SLOW_SECONDS, WAIT_SE
 SERVICE, IMPORT, TWIN = "service", "import", "twin"
 # nf_conntrack_tcp_timeout_syn_sent, in the kernel's Documentation/networking/nf_conntrack-sysctl.rst.
 UNANSWERED_SECONDS = 120
+# "Host unreachable", for a Pod that has gone, is an OSError. The node keeps such a connection too.
+UNANSWERED = {"TimeoutError", "OSError"}
 
 
 class WorseOff(AssertionError):
@@ -47,7 +49,7 @@ class Call:
 
     def inherits(self, other: "Call") -> bool:
         """The node remembers where an unanswered connection went, and sends the next one from its port there too."""
-        return (self.mode == other.mode == "new" and self.error == other.error == "TimeoutError"
+        return (self.mode == other.mode == "new" and {self.error, other.error} <= UNANSWERED
                 and (self.client, self.target, self.port) == (other.client, other.target, other.port)
                 and 0 < self.began - other.began - other.seconds < UNANSWERED_SECONDS)
 
