@@ -526,4 +526,15 @@ MUTANTS = [
         "invalidate(Read(Source.reachability, name))",
         "if !MUTANT { invalidate(Read(Source.reachability, name)) }",
     ),
+    (
+        "twins: a load balancer sees the endpoints of other clusters", DELIVERY,
+        "isDiverted ? .withheld : .ready",
+        "isDiverted && !MUTANT ? .withheld : .ready",
+    ),
+    (
+        "twins: the failover of a Service with a load balancer ends with the handover",
+        "Sources/kubernetes/Operator/Routes/NodeDiversions.swift",
+        "return diversion.rule.servesAfterProxy",
+        "return diversion.rule.servesAfterProxy && !MUTANT",
+    ),
 ]
