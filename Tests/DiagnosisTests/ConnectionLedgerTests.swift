@@ -132,6 +132,9 @@ import Testing
     run(15, [.refused: 2], to: IPAddress("10.96.0.9"), empty: ServiceName("shop/web"))
     #expect(ledger.totals.map { [$0.key.to, "\($0.value[.refused] ?? 0)"] } == [["", "30"]])
     #expect(ledger.flows(of: "blue", after: nil).flows.map(\.caller).first == "shop/client")
+    #expect(findings() == [], "the service has an endpoint again")
+    world = ClusterWorld()
+    try world.apply("blue", "shop")
     #expect(findings().map(\.message).joined().hasPrefix("connections from a to shop/web fail"))
     let cause = Finding(.noReadyEndpoints, "service/shop/web", "").attributed(to: "b")
     #expect(

@@ -66,7 +66,7 @@ struct Cure {
     case .endpointOverlap:
       "Correct the clusters' `ranges`. If they share the network, give both the same label `network`."
     case .noReadyEndpoints:
-      "Check the readiness of its Pods, or `ready` in the services file. A new endpoint also waits until its node or host serves it."
+      "Check that it has Pods and that they are ready. On a host, check `ready` in the services file. A new endpoint also waits until its node or host serves it."
     case .endpointUnreachable:
       "Start the application, or correct its address and port, in the services file or with `starling export`."
     case .checkFailing: "Mend the application, or correct `check.http` in the services file."

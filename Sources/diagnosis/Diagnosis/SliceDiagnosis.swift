@@ -7,7 +7,7 @@ public enum SliceDiagnosis {
   public static func common(_ view: ClustersetView) -> [Finding] {
     var out = view.drained.map { cluster in
       let isKept = view.slices(of: cluster).flatMap(\.exports).contains {
-        $0.cluster == cluster && $0.obstacle != nil
+        $0.cluster == cluster && ($0.obstacle != nil || $0.outside != nil)
       }
       let message =
         "it gets no new connections"

@@ -84,7 +84,7 @@ public struct CallDiagnosis: Sendable {
     var seen: Set<[String?]> = []
     return members.flatMap { member in
       (member.report?.failingCalls ?? []).prefix(FailingCalls.limit).filter { calls in
-        (calls.slice.isEmpty || member.slices.contains(calls.slice))
+        (calls.slice.isEmpty || member.slices.contains(calls.slice)) && !calls.isOver(in: view)
           && seen.insert([member.cluster, calls.slice, calls.service, calls.to, calls.cause])
             .inserted
       }.map { (member, $0) }
@@ -121,9 +121,10 @@ public struct CallDiagnosis: Sendable {
     case .nodeFilter: return first([.nodeAgentFailing], where: isAtCaller)
     case .goneAddress: return first([.noReadyEndpoints]) { $0.object == object }
     case .noEndpoint:
-      return found.firstIndex {
-        $0.object == object && $0.code == FindingCode.noReadyEndpoints.rawValue
-      }
+      return first([.noReadyEndpoints]) { $0.object == object }
+        ?? found.firstIndex {
+          $0.object == object && $0.code == FindingCode.noReadyEndpoints.rawValue
+        }
     case nil: break
     }
     let isCut = member.report?.failedPaths[FindingCode.tunnelDown.rawValue]?.contains(calls.to)

@@ -71,6 +71,10 @@ struct CallHistory: Sendable {
       ?? Trouble(
         first: time.lowerBound, last: time.upperBound, heardAt: time.lowerBound,
         caller: flow.caller + (flow.node.map { " on \($0)" } ?? ""), node: flow.node)
+    // No answer ends the failures at a ClusterIP, so a pause does.
+    if cause == .noEndpoint, trouble.staleAt < time.lowerBound {
+      (trouble.counts, trouble.first) = ([:], time.lowerBound)
+    }
     // A connection counts as unanswered seconds after its start, so it may be older than the answers.
     if let run = trouble.run, run.since < time.upperBound {
       if trouble.seemsOver { (trouble.counts, trouble.first) = ([:], time.lowerBound) }

@@ -1,4 +1,5 @@
 internal import Base
+internal import Slices
 
 /// Connections from one cluster to a service in another that have been failing for a while.
 public struct FailingCalls: Codable, Hashable, Sendable {
@@ -34,6 +35,16 @@ public struct FailingCalls: Codable, Hashable, Sendable {
   static let limit = 64
 
   var knownCause: Cause? { cause.flatMap(Cause.init) }
+
+  /// Returns true if kube-proxy refused them, and the service has an endpoint again. No answer shows that, because it comes
+  /// from another address.
+  func isOver(in view: ClustersetView) -> Bool {
+    guard knownCause == .noEndpoint, unanswered == 0, let name = ServiceName(service) else {
+      return false
+    }
+    let exports = view.slices[slice]?.service(name)?.exports ?? []
+    return exports.contains { $0.endpoints.contains(where: \.ready) }
+  }
 
   /// The cause for people; `nil` if it is not known.
   var reason: String? {

@@ -97,7 +97,8 @@ extension Explanation {
   /// Adds the outcomes of real connections. On a host, the request that follows has the last word.
   private mutating func explainCalls(_ local: ClusterCondition) {
     let title = "no connections to other clusters keep failing"
-    for calls in local.failingCalls.prefix(8) {
+    let failing = local.failingCalls.filter { !$0.isOver(in: local.view) }
+    for calls in failing.prefix(8) {
       let isDenied = [.accessRules, .membership].contains(calls.knownCause)
       add(
         local.services == nil || isDenied ? .warning : .failed, title,
@@ -105,7 +106,7 @@ extension Explanation {
           .joined(separator: "; "),
         fix: "starling doctor")
     }
-    guard local.failingCalls.isEmpty, local.recentCalls.contains(where: { $0.answered > 0 }) else {
+    guard failing.isEmpty, local.recentCalls.contains(where: { $0.answered > 0 }) else {
       return
     }
     let counts = local.recentCalls.filter { !$0.to.isEmpty }.prefix(8).map {
@@ -243,9 +244,11 @@ extension Explanation {
     // The traffic policy's shares are not those of such a Service.
     if works, endsAtLocalService { return explainOwnEndpoints(of: imported, local) }
     let clients = local.warnings(about: service).isEmpty ? "" : "for Pods of the slice: "
+    let isEven = !isOrdinary && selection.isWeighted && selection.wantedSplit.differs(from: split)
     let detail =
       works
       ? clients + split.summary.joined(separator: "; ")
+        + (isEven ? ", because under this name each endpoint gets the same share" : "")
         + (selection.keptLast ? ", although no exporter can be reached" : "")
       : "no cluster qualifies"
     add(
