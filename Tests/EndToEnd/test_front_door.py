@@ -59,6 +59,20 @@ def test_export_and_doctor_name_the_door_for_an_ingress(lab, with_starling, name
         assert command not in export()
 
 
+@pytest.fixture
+def without_redirects(lab):
+    """The lab's client is on the nodes' link. A node answers it with ICMP redirects for a Service without endpoints,
+    and those use up the rate for kube-proxy's refusals (`ip_rt_send_redirect` in Linux), also without Starling."""
+    def switch(value):
+        for node in lab.clusters["eu"].nodes:
+            node.run("sh", "-c", f"for one in /proc/sys/net/ipv4/conf/all /proc/sys/net/ipv4/conf/eth0; "
+                                 f"do echo {value} > $one/send_redirects; done")
+    switch(0)
+    yield
+    switch(1)
+
+
+@pytest.mark.usefixtures("without_redirects")
 def test_the_annotation_turns_a_refusal_into_an_answer(lab, with_starling, namespace):
     here = twins.Site("eu", namespace)
     for context, replicas in (("eu", 0), ("us", 1)):
