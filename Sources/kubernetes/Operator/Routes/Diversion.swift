@@ -110,7 +110,8 @@ extension Borrower {
         sessions: Sessions(affinitySeconds: affinitySeconds, spares: spares.sorted()),
         targets: used, local: readers == .proxy && !far.isEmpty ? near : [])
       (rule.weights, rule.isExclusive) = (used.isEmpty ? ClusterWeights() : weights, isExclusive)
-      rule.isAfterProxy = near.isEmpty && delivery.rules.selected.withoutPods != .ready
+      rule.isAfterProxy =
+        near.isEmpty && !awaitsPods && delivery.rules.selected.withoutPods != .ready
       return Diversion(
         slice: slice.name, rule: rule, isHandover: near.isEmpty && !isNeeded,
         isOnlyForSessions: isLasting && !isNeeded && (near.isEmpty || far.isEmpty))
