@@ -277,6 +277,7 @@ let package = Package(
         "Tunnel",
       ],
       [
+        .product(name: "Crypto", package: "swift-crypto"),
         .product(name: "Hummingbird", package: "hummingbird"),
         .product(name: "Logging", package: "swift-log"),
       ] + nio("NIOCore", "NIOPosix")),
@@ -536,6 +537,7 @@ let package = Package(
       "TunnelIO",
       [
         "Base", "CLinux", "Identity", "Operator", "Tunnel",
+        .product(name: "Crypto", package: "swift-crypto"),
       ]),
   ]
 )

@@ -113,6 +113,9 @@ def test_old_and_new_sites_share_a_slice(hosts, old):
     with refusal if lacks_abilities else contextlib.nullcontext():
         fresh.cli("slice", "grow", demo.SLICE, "fresh", "--yes", "--wait")
     assert_all_reach_all(hosts)
+    exchanges = {tunnel["cluster"]: tunnel["keyExchange"] for tunnel in fresh.api("/v1/tunnels")}
+    assert exchanges == {"kept": "X25519", "upgraded": "X25519+ML-KEM-768"}
+    assert "not in blue/kept" in fresh.cli("status")
     assert_follows_exports(kept, fresh)
     assert_follows_exports(fresh, kept)
     able = {member["cluster"] for member in fresh.api("/v1/members") if "spreads" in member["abilities"]}

@@ -54,6 +54,8 @@ def arguments():
     kind.add_argument(
         "--only", help="these systems alone: raw,starling,starling-tcp,wireguard-go,...")
     kind.add_argument(
+        "--against", metavar="DIRECTORY", help="handshakes and a stream beside the binaries of another build instead")
+    kind.add_argument(
         "--rotation", action="store_true", help="keys and gateways change under load instead")
     kind.add_argument(
         "--hostile", type=int, default=0, help="this many hostile datagrams at a live gateway instead")

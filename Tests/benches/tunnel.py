@@ -12,7 +12,7 @@ import time
 
 from lab import clusters, namespaces, tunnel_lab
 
-from . import capture, report, rotation, shaping, weather
+from . import builds, capture, report, rotation, shaping, weather
 
 OURS = "starling"
 # The same through TLS over TCP, as where a firewall drops UDP.
@@ -231,6 +231,8 @@ def main(options):
     lacking = [p for p in ("iperf3", "ethtool", "openssl") if not shutil.which(p)]
     if lacking:
         return {"failed": f"please install: {' '.join(lacking)}"}
+    if options.against:
+        return builds.main(options, say)
     if options.rotation:
         return rotation.main(options, say)
     if options.shaping:

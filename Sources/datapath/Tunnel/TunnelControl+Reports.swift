@@ -189,7 +189,7 @@ extension TunnelControl {
     out.state = liveness.alive ? .established : liveness.dead ? .unreachable : .connecting
     out.relay = session.target.relay.flatMap { links[$0]?.config.id.cluster }
     (out.observed, out.pathSize) = (session.observed, session.path.limit)
-    out.cipher = session.peer.cipher
+    (out.cipher, out.keyExchange) = (session.peer.cipher, session.peer.keyExchange)
     out.localCertificateExpiry = session.peer.localExpiry
     out.remoteCertificateExpiry = session.peer.remoteExpiry
     (out.epoch, out.keyAge) = (session.epochs.epoch, now - session.epochs.startedAt)

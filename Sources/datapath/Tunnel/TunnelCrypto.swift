@@ -91,6 +91,13 @@ public struct TLSProgress: Sendable {
   }
 }
 
+/// The key exchange of a session. The raw values appear in JSON.
+public enum KeyExchange: String, Hashable, Sendable {
+  case classical = "X25519"
+  /// It also resists later decryption by a quantum computer.
+  case hybrid = "X25519+ML-KEM-768"
+}
+
 /// The facts about the far side from a finished handshake.
 public struct TLSPeer: Hashable, Sendable {
   /// The negotiated suite, for example `TLS_AES_256_GCM_SHA384`.
@@ -98,8 +105,12 @@ public struct TLSPeer: Hashable, Sendable {
   /// End of validity of the leaf certificates, seconds since 1970.
   public var localExpiry: Int64
   public var remoteExpiry: Int64
+  public var keyExchange: KeyExchange
 
-  public init(cipher: String, localExpiry: Int64, remoteExpiry: Int64) {
+  public init(
+    cipher: String, localExpiry: Int64, remoteExpiry: Int64, keyExchange: KeyExchange = .classical
+  ) {
+    self.keyExchange = keyExchange
     self.cipher = cipher
     self.localExpiry = localExpiry
     self.remoteExpiry = remoteExpiry

@@ -81,6 +81,7 @@ extension GatewayStatusFile.Text {
     var observed: String?
     var translated: Bool?
     var cipher: String?
+    var keyExchange: String?
     var epoch: UInt64?
     var keyAge: Double?
     var sessionAge: Double?
@@ -114,6 +115,7 @@ extension GatewayStatusFile.Text {
       observed = status.observed?.description
       translated = status.isTranslated
       cipher = status.cipher
+      keyExchange = status.keyExchange?.rawValue
       epoch = status.epoch
       keyAge = status.keyAge?.milliseconds
       sessionAge = status.sessionAge?.milliseconds
@@ -150,6 +152,7 @@ extension GatewayStatusFile.Text {
       out.endpoint = endpoint.flatMap { IPEndpoint($0) }
       out.observed = observed.flatMap { IPEndpoint($0) }
       (out.relay, out.stream, out.isTranslated) = (relay, stream, translated)
+      out.keyExchange = keyExchange.flatMap(KeyExchange.init)
       (out.cipher, out.epoch, out.loss, out.pathSize) = (cipher, epoch, loss, pathSize)
       out.keyAge = Self.duration(keyAge.map { $0 * 1e6 })
       out.sessionAge = Self.duration(sessionAge.map { $0 * 1e6 })

@@ -13,6 +13,7 @@ final class TunnelTLS: Sendable {
     /// The expected SPIFFE URI; OpenSSL keeps the pointer.
     var expected: UnsafeMutablePointer<CChar>
     var localExpiry: Int64
+    var exchange: HybridExchange
     var finished = false
   }
 
@@ -46,8 +47,11 @@ final class TunnelTLS: Sendable {
   }
 
   /// The far side has to show a leaf with exactly this URI that chains to this CA.
+  ///
+  /// - Parameter offersMLKEM: false behaves as an earlier release, for tests.
   init(
-    role: TLSRole, credentials: Credentials, certificateAuthority: [UInt8], spiffeURI: String
+    role: TLSRole, credentials: Credentials, certificateAuthority: [UInt8], spiffeURI: String,
+    offersMLKEM: Bool = true
   ) throws(TLSFailure) {
     guard let context = starling_tls_context() else {
       throw TLSFailure("OpenSSL has no TLS 1.3 with X25519 and AES-256-GCM")
@@ -56,6 +60,8 @@ final class TunnelTLS: Sendable {
     defer { SSL_CTX_free(owned) }
     try Self.load(credentials, into: context)
     try Self.trust(certificateAuthority, context)
+    let exchange = HybridExchange(role: role)
+    guard !offersMLKEM || exchange.attach(to: context) else { throw TLSFailure("out of memory") }
     guard let expected = strdup(spiffeURI) else { throw TLSFailure("out of memory") }
     starling_require_identity(context, expected)
     guard let session = SSL_new(context), let input = BIO_new(BIO_s_mem()),
@@ -71,7 +77,7 @@ final class TunnelTLS: Sendable {
     state = Mutex(
       State(
         session: session, context: context, input: input, output: output, expected: expected,
-        localExpiry: credentials.expiry))
+        localExpiry: credentials.expiry, exchange: exchange))
   }
 
   deinit {
@@ -194,7 +200,8 @@ final class TunnelTLS: Sendable {
     let cipher = SSL_CIPHER_get_name(SSL_get_current_cipher(state.session))
     return TLSPeer(
       cipher: cipher.map { String(cString: $0) } ?? "", localExpiry: state.localExpiry,
-      remoteExpiry: certificate.map { Self.expiry($0) } ?? 0)
+      remoteExpiry: certificate.map { Self.expiry($0) } ?? 0,
+      keyExchange: state.exchange.keyExchange)
   }
 
   private func failure(_ state: State) -> String {
@@ -214,7 +221,7 @@ final class TunnelTLS: Sendable {
       var out = [UInt8](repeating: 0, count: count)
       let result = SSL_export_keying_material(
         state.session, &out, count, label, label.utf8.count, context, context.count, 1)
-      return result == 1 ? out : nil
+      return result == 1 ? state.exchange.combine(with: out) : nil
     }
   }
 }

@@ -10,6 +10,7 @@ extension TunnelReport {
     texts[.relay] = tunnel.relay
     texts[.observed] = tunnel.observed?.description
     texts[.cipher] = tunnel.cipher
+    texts[.keyExchange] = tunnel.keyExchange?.rawValue
     texts[.lastError] = tunnel.lastError
     isTranslated = tunnel.isTranslated
     figures[.epoch] = tunnel.epoch.map { Int64(clamping: $0) }
@@ -38,6 +39,7 @@ extension TunnelReport {
     out.endpoint = texts[.endpoint].flatMap { IPEndpoint($0) }
     out.observed = texts[.observed].flatMap { IPEndpoint($0) }
     (out.relay, out.cipher, out.lastError) = (texts[.relay], texts[.cipher], texts[.lastError])
+    out.keyExchange = texts[.keyExchange].flatMap(KeyExchange.init)
     out.isTranslated = isTranslated
     out.epoch = figures[.epoch].map { UInt64(clamping: $0) }
     out.keyAge = figures[.keyAgeSeconds].map { .seconds(min($0, 1 << 32)) }

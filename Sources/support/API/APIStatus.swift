@@ -111,6 +111,8 @@ public struct APIClusterCounts: Codable, Hashable, Sendable {
 public struct APITunnelCounts: Codable, Hashable, Sendable {
   public var configured: Int
   public var established: Int
+  /// The established tunnels without ML-KEM, as `slice/cluster`, ascending. `nil` from a peer of an earlier release.
+  public var classical: [String]?
 
   public init(configured: Int = 0, established: Int = 0) {
     self.configured = configured

@@ -25,6 +25,8 @@ public struct APITunnel: Codable, Hashable, Sendable {
   public var pathSize: Int?
   /// Handshake and data cipher.
   public var cipher: String?
+  /// `X25519+ML-KEM-768`, or `X25519` if the other gateway is of an earlier release.
+  public var keyExchange: String?
   public var epoch: UInt64?
   public var keyAgeMilliseconds: UInt64?
   public var sessionAgeMilliseconds: UInt64?
@@ -53,7 +55,7 @@ public struct APITunnel: Codable, Hashable, Sendable {
     endpoint: String? = nil, relay: String? = nil, streamBytes: UInt64? = nil,
     streamDroppedPackets: UInt64? = nil, observed: String? = nil,
     isTranslated: Bool? = nil, pathSize: Int? = nil,
-    cipher: String? = nil, epoch: UInt64? = nil,
+    cipher: String? = nil, keyExchange: String? = nil, epoch: UInt64? = nil,
     keyAgeMilliseconds: UInt64? = nil, sessionAgeMilliseconds: UInt64? = nil,
     roundTripMilliseconds: Double? = nil, jitterMilliseconds: Double? = nil, loss: Double? = nil,
     sentPackets: UInt64 = 0, sentBytes: UInt64 = 0, receivedPackets: UInt64 = 0,
@@ -76,6 +78,7 @@ public struct APITunnel: Codable, Hashable, Sendable {
     self.isTranslated = isTranslated
     self.pathSize = pathSize
     self.cipher = cipher
+    self.keyExchange = keyExchange
     self.epoch = epoch
     self.keyAgeMilliseconds = keyAgeMilliseconds
     self.sessionAgeMilliseconds = sessionAgeMilliseconds

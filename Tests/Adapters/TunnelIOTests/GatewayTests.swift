@@ -27,7 +27,7 @@ struct GatewayTests {
       #expect(!text.contains("duplicates"))
     }
     let status = try #require(pair.tunnel(0))
-    #expect(status.cipher == "TLS_AES_256_GCM_SHA384")
+    #expect(status.cipher == "TLS_AES_256_GCM_SHA384" && status.keyExchange == .hybrid)
     #expect(status.sentPackets >= 40 && status.receivedPackets >= 40)
     #expect(pair.tunnelDrops == drops)
     #expect(pair.eventually { pair.tunnel(0)?.roundTripTime != nil })

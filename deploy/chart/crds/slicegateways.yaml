@@ -88,6 +88,7 @@ spec:
                       observed: {description: Address at which the remote gateway sees this one., type: string, maxLength: 64}
                       translated: {type: boolean}
                       cipher: {type: string, maxLength: 64}
+                      keyExchange: {type: string, maxLength: 64}
                       epoch: {type: integer, format: int64, minimum: 0}
                       keyAgeSeconds: {type: integer, format: int64, minimum: 0}
                       roundTripMicroseconds: {type: integer, format: int64, minimum: 0}

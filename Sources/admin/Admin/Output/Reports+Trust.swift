@@ -55,6 +55,7 @@ extension Reports {
     out.field("Seen as", tunnel.observed.map { $0 + translation })
     out.field("Path", tunnel.pathSize.map { "\($0) bytes" })
     out.field("Cipher", tunnel.cipher)
+    out.field("Exchange", tunnel.keyExchange)
     out.field("Epoch", tunnel.epoch.map { String($0) })
     out.field("Key age", tunnel.keyAgeMilliseconds.map { "\($0 / 1000) s" })
     out.field("Round trip", Age.text(tunnel.roundTripMilliseconds))

@@ -28,6 +28,13 @@ public enum Reports {
     out.field(
       "Tunnels", "\(status.tunnels.established) of \(status.tunnels.configured) established",
       status.tunnels.established == status.tunnels.configured ? .plain : .warning)
+    if let classical = status.tunnels.classical, status.tunnels.established > 0 {
+      let more = classical.count > 5 ? " and \(classical.count - 5) more" : ""
+      out.field(
+        "ML-KEM",
+        classical.isEmpty
+          ? "in all tunnels" : "not in \(classical.prefix(5).joined(separator: ", "))\(more)")
+    }
     out.field(
       "Conflicts", status.conflicts == 0 ? "none" : "\(status.conflicts): starling conflicts",
       status.conflicts == 0 ? .plain : .bad)

@@ -13,7 +13,7 @@ public struct TunnelReport: Hashable, Sendable {
   public var isTranslated: Bool?
 
   public enum Text: String, CaseIterable, Hashable, Sendable {
-    case endpoint, relay, observed, cipher, lastError
+    case endpoint, relay, observed, cipher, keyExchange, lastError
 
     var limit: Int { self == .lastError ? 1024 : 64 }
   }

@@ -243,6 +243,7 @@ extension APITunnel {
       streamDroppedPackets: tunnel.stream?.droppedPackets,
       observed: tunnel.observed.map { "\($0)" },
       isTranslated: tunnel.isTranslated, pathSize: tunnel.pathSize, cipher: tunnel.cipher,
+      keyExchange: tunnel.keyExchange?.rawValue,
       epoch: tunnel.epoch, keyAgeMilliseconds: milliseconds(tunnel.keyAge),
       sessionAgeMilliseconds: milliseconds(tunnel.sessionAge),
       roundTripMilliseconds: tunnel.roundTripTime?.milliseconds,

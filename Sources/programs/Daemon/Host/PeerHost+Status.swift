@@ -10,6 +10,7 @@ internal import PeerIO
 internal import Replication
 internal import SetReconciliation
 internal import Slices
+internal import Tunnel
 internal import Wire
 
 extension PeerHost: PeerService {
@@ -48,6 +49,10 @@ extension PeerHost: PeerService {
     let tunnels = try await self.tunnels()
     out.tunnels = APITunnelCounts(
       configured: tunnels.count, established: tunnels.count { $0.state == .established })
+    let classical = tunnels.filter {
+      $0.state == .established && $0.keyExchange != KeyExchange.hybrid.rawValue
+    }
+    out.tunnels.classical = Set(classical.map { "\($0.slice)/\($0.cluster)" }).sorted()
     out.openTokens = figures.openTokens
     out.conflicts = figures.conflicts
     out.pending = figures.waiting
