@@ -55,11 +55,13 @@ def gateway(images):
          "securityContext": {**bounded, "capabilities": {"drop": ["ALL"], "add": ["NET_ADMIN"]}}},
         {"name": "node", "image": images[1], "volumeMounts": [run],
          "command": ["starling-node", "--document", "/run/starling/node.json"],
-         "securityContext": {"privileged": True}},
+         "securityContext": {**bounded, "capabilities": {"drop": ["ALL"], "add": ["NET_ADMIN", "NET_RAW"]}}},
         {"name": "feed", "image": images[0], "securityContext": bounded, "volumeMounts": [
             run, {"name": "token", "mountPath": TOKEN_FOLDER, "readOnly": True}],
          "command": ["starling-node-feed", "--gateway", "$(POD_IPS)"]}]
     pod = {"serviceAccountName": "starling-gateway", "automountServiceAccountToken": False,
+           "initContainers": [{"name": "setup", "image": images[1], "securityContext": {"privileged": True},
+                               "command": ["starling-node", "--prepare-gateway"]}],
            "containers": containers, "volumes": [
                {"name": "run", "emptyDir": {"medium": "Memory"}},
                {"name": "tun", "hostPath": {"path": "/dev/net/tun", "type": "CharDevice"}},
@@ -370,6 +372,11 @@ class TakenOver(unittest.TestCase):
             securityContext={"privileged": True}))
         change("runs before", lambda pod, node: pod.update(
             initContainers=[{"name": "x", "image": "evil"}]))
+        change("keeps a privileged agent running", lambda pod, node: node.update(securityContext={"privileged": True}))
+        for what, fields in {"another command": {"command": ["sh"]}, "a sidecar": {"restartPolicy": "Always"},
+                             "a library": {"env": [{"name": "LD_PRELOAD", "value": "/x"}]},
+                             "a volume": {"volumeMounts": [{"name": "run", "mountPath": "/usr/bin"}]}}.items():
+            change(f"prepares with {what}", lambda pod, node, fields=fields: pod["initContainers"][0].update(fields))
         injected = copy.deepcopy(good)
         injected["spec"]["template"]["metadata"]["annotations"] = {
             "sidecar.istio.io/proxyImage": "evil"}

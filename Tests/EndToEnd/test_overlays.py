@@ -18,6 +18,16 @@ def test_overlay_service_changes_what_the_manual_lists_and_no_cni_file(lab, pair
         assert before_install.cni_changes(node) == set()
 
 
+def test_no_running_container_of_a_peer_or_a_gateway_is_privileged(pair):
+    for name in ("starling", "starling-gateway"):
+        pods = json.loads(installed.kubectl(
+            pair[0], "-n", installed.HOME, "get", "pods", "-l", f"app.kubernetes.io/name={name}", "-o", "json"))["items"]
+        assert pods
+        for pod in pods:
+            assert not any(one["securityContext"].get("privileged") for one in pod["spec"]["containers"])
+            assert all("terminated" in one["state"] for one in pod["status"].get("initContainerStatuses", []))
+
+
 @pytest.mark.slow
 def test_overlay_pod_is_served_where_the_plugin_can_run(lab, pair, before_install):
     eu, us = lab.clusters.values()

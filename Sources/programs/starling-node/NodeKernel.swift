@@ -149,39 +149,8 @@ struct NodeKernel {
         try NetworkSetting.write("ipv6/conf/\(link)/force_forwarding", "1")
       }
     }
-    try inside {
-      for (name, value) in Self.settings { try NetworkSetting.write(name, value) }
-      // Packet rules say what may come from where. The loose filter drops what comes by a device without
-      // an address, as a gateway's to the others has none, from a source that lies behind another device.
-      try NetworkSetting.write("ipv4/conf/default/rp_filter", role == .node ? "2" : "0")
-      guard plan.usesIPv6 else { return }
-      for (name, value) in role == .node ? Self.ownSettingsV6 : Self.settingsV6 {
-        try NetworkSetting.write(name, value)
-      }
-      if role == .node { try NetworkSetting.useIPv6(on: NodePacketRules.agentLink) }
-    }
+    try inside { try RoutingSettings.apply(for: role, usesIPv6: plan.usesIPv6) }
   }
-
-  private static let settings = [
-    ("ipv4/ip_forward", "1"), ("ipv6/conf/all/forwarding", "1"),
-    // Flows, not packets, are shared among gateways.
-    ("ipv4/fib_multipath_hash_policy", "1"), ("ipv6/fib_multipath_hash_policy", "1"),
-    // Replies may come by another gateway than the one that took the question.
-    ("ipv4/conf/all/rp_filter", "0"),
-    // The lookup of the way back has to pass `ForwardGate` too.
-    ("ipv4/conf/all/src_valid_mark", "1"),
-    ("netfilter/nf_conntrack_tcp_timeout_syn_sent", "\(RetryRules.unansweredSeconds)"),
-  ]
-
-  /// Devices that are still to be made: a runtime or the machine may have IPv6 off for new ones.
-  private static let settingsV6 = [("ipv6/conf/default/disable_ipv6", "0")]
-  /// Where all devices are ours. No other host is there whose address could be the same, and none
-  /// that may say what routes there are.
-  private static let ownSettingsV6 =
-    settingsV6 + [
-      ("ipv6/conf/all/disable_ipv6", "0"), ("ipv6/conf/default/accept_dad", "0"),
-      ("ipv6/conf/default/accept_ra", "0"),
-    ]
 
   private func makeLink() throws {
     let (outer, agent) = (NodePacketRules.hostLink, NodePacketRules.agentLink)
@@ -335,10 +304,7 @@ struct NodeKernel {
   /// Loads the rules where the slices' devices are. Packets pass again only with the last table.
   mutating func loadRules(_ plan: NodePlan) throws {
     try withInnerRules { try $0.load(plan, $1) }
-    for family in IPTool.families where !hasGate {
-      let found = try inner.read("\(family) rule show")
-      try inner.run(ForwardGate.commands(observed: found), family: family)
-    }
+    if !hasGate { try RoutingSettings.closeGate(with: inner) }
     hasGate = true
     hasLoadedRules = true
   }

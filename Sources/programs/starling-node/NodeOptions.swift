@@ -14,15 +14,18 @@ struct NodeOptions {
   /// Where the runtime looks for plugins; empty: another program puts the plugin there.
   var pluginFolder = ""
   var removes = false
+  var preparesGateway = false
   var asksForHelp = false
 
   static let usage = """
     usage: starling-node [--document FILE] [--state FOLDER] [--socket FILE] [--netns NAME]
                          [--cni-conf FOLDER] [--cni-bin FOLDER] [--remove]
+           starling-node --prepare-gateway
 
     Configures this node's network from the document and follows its changes. --remove deletes
     everything that the agent made. While a slice has overlay pod, the agent adds starling-cni to
     the runtime's list in --cni-conf, and copies it from its own folder to --cni-bin.
+    --prepare-gateway sets the kernel settings of a gateway's Pod, and exits.
     """
 
   struct Problem: Error { var text: String }
@@ -32,6 +35,10 @@ struct NodeOptions {
     while let flag = rest.popFirst() {
       if flag == "--remove" {
         removes = true
+        continue
+      }
+      if flag == "--prepare-gateway" {
+        preparesGateway = true
         continue
       }
       if flag == "--help" || flag == "-h" {

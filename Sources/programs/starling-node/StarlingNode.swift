@@ -12,6 +12,7 @@ internal import POSIX
         return try Files.write(Array("\(NodeOptions.usage)\n".utf8), to: STDOUT_FILENO, "stdout")
       }
       if options.removes { return try NodeRemoval.run(options) }
+      if options.preparesGateway { return try RoutingSettings.prepareGateway() }
       var agent = NodeAgent(options)
       try agent.run()
     } catch let problem as NodeOptions.Problem {

@@ -299,7 +299,7 @@ spec:
         && object.metadata.?annotations == oldObject.metadata.?annotations)
       message: a peer changes nothing but its own block
 ---
-# The template of a gateway's Pod. One of its containers is privileged, so images and commands are fixed.
+# The template of a gateway's Pod. Its init container is privileged, so images and commands are fixed.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata: {name: starling-peer-gateways}
@@ -328,7 +328,6 @@ spec:
         && !variables.pod.?automountServiceAccountToken.orValue(true)
         && !variables.pod.?hostNetwork.orValue(false) && !variables.pod.?hostPID.orValue(false)
         && !variables.pod.?hostIPC.orValue(false) && !variables.pod.?shareProcessNamespace.orValue(false)
-        && variables.pod.?initContainers.orValue([]).size() == 0
         && variables.pod.?securityContext.?sysctls.orValue([]).size() == 0
       message: a gateway's Pod has namespaces of its own and the ServiceAccount starling-gateway
     - expression: >-
@@ -364,11 +363,23 @@ spec:
         ['/run/starling', '/dev/net/tun', '/var/run/secrets/kubernetes.io/serviceaccount']))
       message: a gateway's containers run nothing besides their programs
     - expression: >-
-        variables.pod.containers.all(c, c.name == 'node' || (!c.?securityContext.?privileged.orValue(false)
+        variables.pod.?initContainers.orValue([]).all(c, c.name == 'setup' && c.image == variables.nodeImage
+        && c.?command.orValue([]) == ['starling-node', '--prepare-gateway'] && c.?args.orValue([]).size() == 0
+        && c.?env.orValue([]).size() == 0 && c.?envFrom.orValue([]).size() == 0
+        && c.?volumeMounts.orValue([]).size() == 0 && c.?volumeDevices.orValue([]).size() == 0
+        && c.?ports.orValue([]).size() == 0 && c.?resources.?requests.orValue({}).size() == 0
+        && c.?resources.?limits.orValue({}).size() == 0 && !has(c.restartPolicy)
+        && c.?terminationMessagePath.orValue('/dev/termination-log') == '/dev/termination-log')
+      message: a gateway's init container only prepares its network
+    # A peer of an earlier release may keep its privileged container `node` until the peer is replaced.
+    - expression: >-
+        variables.pod.containers.all(c, (c.name == 'node' && request.operation == 'UPDATE'
+        && oldObject.spec.template.spec.containers.exists(o, o.?securityContext.?privileged.orValue(false)))
+        || (!c.?securityContext.?privileged.orValue(false)
         && !c.?securityContext.?allowPrivilegeEscalation.orValue(true)
         && c.?securityContext.?capabilities.?drop.orValue([]).exists(a, a == 'ALL')
-        && c.?securityContext.?capabilities.?add.orValue([]).all(a, a in ['NET_ADMIN', 'NET_BIND_SERVICE'])))
-      message: only the container node is privileged
+        && c.?securityContext.?capabilities.?add.orValue([]).all(a, a in ['NET_ADMIN', 'NET_BIND_SERVICE', 'NET_RAW'])))
+      message: only a gateway's init container is privileged
     # Webhooks put containers into Pods for what these say.
     - expression: >-
         object.spec.template.metadata.?annotations.orValue({}).all(k, k in variables.allowedKeys

@@ -1,7 +1,7 @@
 internal import Base
 
 /// The Pod of one gateway: the tunnel process, a node agent that routes between it and the nodes, and the feed. Only
-/// the feed has a token.
+/// the feed has a token, and only the init container is privileged.
 struct GatewayPodTemplate: Hashable, Sendable {
   var configuration: GatewayWorkloads.Configuration
   var replica: Int
@@ -35,7 +35,7 @@ struct GatewayPodTemplate: Hashable, Sendable {
         "priorityClassName": "system-cluster-critical", "terminationGracePeriodSeconds": 10,
         "nodeSelector": .texts([NodeNetworkPlanner.systemLabel: "linux"]),
         "affinity": .object(["podAntiAffinity": antiAffinity, "nodeAffinity": nodeAffinity]),
-        "containers": [gateway, node, feed],
+        "initContainers": [setup], "containers": [gateway, node, feed],
         "volumes": [
           // The volume is in memory because it holds keys. It outlives restarts of containers.
           ["name": "run", "emptyDir": ["medium": "Memory", "sizeLimit": "64Mi"]],
@@ -135,7 +135,16 @@ struct GatewayPodTemplate: Hashable, Sendable {
     ]
   }
 
-  /// The node agent. It is privileged because it changes kernel settings of the Pod's network.
+  /// Changes kernel settings of the Pod's network, and exits. The kubelet refuses `net.ipv4.ip_forward` in a Pod's
+  /// `securityContext` by default ("Using sysctls in a Kubernetes Cluster"), and only a privileged container can write it.
+  private var setup: JSON {
+    [
+      "name": "setup", "image": .string(configuration.nodeImage),
+      "command": ["starling-node", "--prepare-gateway"], "securityContext": ["privileged": true],
+    ]
+  }
+
+  /// The node agent. Its pings of the nodes need `NET_RAW`.
   private var node: JSON {
     [
       "name": "node", "image": .string(configuration.nodeImage),
@@ -143,7 +152,10 @@ struct GatewayPodTemplate: Hashable, Sendable {
         "starling-node", "--document", path("node.json"), "--state", path("state"), "--socket",
         path("node.sock"),
       ],
-      "securityContext": ["privileged": true],
+      "securityContext": [
+        "runAsUser": 0, "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
+        "capabilities": ["drop": ["ALL"], "add": ["NET_ADMIN", "NET_RAW"]],
+      ],
       "resources": [
         "requests": ["cpu": configuration.translates ? "100m" : "10m", "memory": "32Mi"]
       ],
