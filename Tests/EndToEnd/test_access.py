@@ -57,6 +57,20 @@ class Access(FleetCase):
         self.assertEqual(self.allowed(), ["shop", "other", "host"])
 
     @pytest.mark.full
+    def test_a_rule_opens_no_other_service_at_the_same_real_address(self):
+        host, real, _ = self.b.workloads["shop"]
+        with host.call(socket.create_server, ("", 5432)):
+            self.b.export("other", "payroll", 5432, [real], demo.SLICE)
+            self.change(access={"rules": [rule("web", namespace="shop") | {"to": {"service": "shop/web"}},
+                                          rule("scrape", namespace="other") | {"to": {"service": "*"}}]})
+            payroll, = clusters.eventually(
+                lambda: self.a.resolve("other", f"payroll.other.{clusters.SLICE_ZONE}")[1], 20, "the name", 0.1)
+            clusters.eventually(lambda: self.callers["other"].call(connects, payroll, 5432), 20, "the control", 0.1)
+            places = [(self.story.address, 8080), (self.story.address, 5432), (payroll, 5432)]
+            self.assertEqual([self.callers["shop"].call(connects, *place) for place in places], [True, False, False])
+        self.callers["shop"].check(["ping", "-c1", "-W5", self.story.address])
+
+    @pytest.mark.full
     def test_a_service_is_a_caller(self):
         self.change(access={"rules": [rule("job") | {"from": {"cluster": "*", "service": "other/job"}}]})
         self.assertEqual(self.allowed(), [])

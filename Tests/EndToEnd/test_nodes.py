@@ -321,6 +321,25 @@ class Changes(NodeCase):
         b.write()
         clusters.eventually(lambda: self.fails(pods["client"], address), 30, "the exporter refuses", 0.1)
 
+    def test_a_rule_opens_no_other_service_of_a_linked_pod(self):
+        a, b, both = self.sides("pod")
+        client, server = a.nodes[0].pod("client", "shop"), b.nodes[0].pod("web", "shop", export=77)
+        web, payroll = self.family.at("b", 77), self.family.at("b", 78)
+        endpoints = b.nodes[0].endpoints[self.family]
+        endpoints[0]["pod"] = "shop/web"
+        endpoints.append(endpoints[0] | {"address": payroll, "ports": [{"transport": "TCP", "port": 81}]})
+        self.serve(server, "web")
+        self.serve(server, "payroll", 81)
+        b.nodes[0].settings["access"] = {"inbound": [{"permits": [{"rule": "all"}]}]}
+        node_lab.start_tunnels(self.lab, both)
+        a.start()
+        b.start()
+        self.add(a, a.nodes[0], client, "client")
+        self.add(b, b.nodes[0], server, "web")
+        self.reaches(client, web, "web")
+        self.reaches(client, payroll, "payroll", 81)
+        self.assertRaises(ConnectionRefusedError, self.get, client, web, 81, timeout=10)
+
     def test_endpoints_move_and_translate_ports(self):
         at = self.family.at
         a, b, both = self.sides("service")

@@ -43,7 +43,8 @@ import Testing
     let plan = try plan([v4, v6])
     #expect(plan.usesIPv6 && plan.unserved.isEmpty)
     for rule in [
-      "fd11:11:0:1000::4e : fd64::3", "fd64::3 . tcp . 80", "snat ip6 to fd11:11:0:1000::28",
+      "fd11:11:0:1000::4e : fd64::3", "fd11:11:0:1000::4e . tcp . 80",
+      "snat ip6 to fd11:11:0:1000::28",
       "meta l4proto icmpv6", "size set 1360", "size set 1380", "snat ip to 10.11.16.40",
     ] {
       #expect(plan.rules.script.contains(rule), "\(rule)")

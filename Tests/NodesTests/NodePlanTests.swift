@@ -177,7 +177,7 @@ import Testing
     let rules = try plan().rules.script
     #expect(rules.contains("priority 0; policy drop"))
     #expect(rules.contains("10.11.16.78 : 10.100.0.3"))
-    #expect(rules.contains("10.100.0.3 . tcp . 80"))
+    #expect(rules.contains("10.11.16.78 . tcp . 80"))
     #expect(rules.contains("size set 1380"))
     #expect(rules.contains("10.11.16.79 . 80 : 192.168.7.4 . 5432"))
     let outside = try #require(IPPrefix("192.168.7.4/32"))

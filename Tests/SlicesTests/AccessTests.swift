@@ -1,4 +1,5 @@
 import Base
+import Rulesets
 import Testing
 
 @testable import Planning
@@ -90,28 +91,22 @@ import Testing
     #expect(AccessFilter(filter.json).outbound == filter.outbound)
   }
 
-  @Test func atASharedAddressARuleWithoutPortsOpensItsOwnPortsAndPing() throws {
-    var world = World()
-    try world.apply(SliceManifest(document(spec(to: ["service": "shop/web"]))))
-    let slice = try #require(world.view.slices["blue"])
-    let endpoints = [("web", 80), ("db", 5432)].map { (name, port: UInt16) in
-      ExportedEndpoint(
-        slice: "blue", service: ServiceName(namespace: "shop", name: name),
-        address: IPAddress(v4: UInt32(port)), target: IPAddress(v4: 1),
-        ports: [ServicePort(port: port)])
+  @Test func atASharedAddressEachServiceOpensOnlyItsOwnPorts() throws {
+    let endpoints = [UInt16(80), 5432].map { port -> EndpointRules.Endpoint in
+      (
+        IPAddress(v4: 0x0a0b_0000 + UInt32(port)), IPAddress(v4: 0x7f00_0001),
+        [ServicePort(port: port)]
+      )
     }
-    let planned = AccessCompiler(slice, cluster: "b", world.view)
-      .filter(callers: [:], endpoints: endpoints)
-    let filter = AccessFilter(planned.json)
-    #expect(filter.inbound == planned.inbound)
-    #expect(filter.inbound.flatMap(\.permits).map(\.isPing) == [false, true])
-
-    let caller = try #require(slice.member("a")?.block?.network)
-    let rules = [80, 5432].map {
-      AccessJudge(filter).rule(
-        .inbound, from: caller, to: IPEndpoint(endpoints[0].address, port: $0), .tcp)
-    }
-    #expect(rules == ["web", nil])
+    let rules = EndpointRules(
+      slice: "blue", blocks: [try #require(IPPrefix("10.11.0.0/16"))], endpoints)
+    let script = TextTable("test", sets: rules.sets, chains: [.init("empty", rules: [])]).script
+    #expect(script.contains("10.11.0.80 . tcp . 80") && script.contains("10.11.21.56 . tcp . 5432"))
+    #expect(!script.contains("127.0.0.1 . tcp"))
+    #expect(
+      EndpointRules.accepting("", slice: "blue", family: .v4).allSatisfy {
+        $0.contains("ct original ip daddr")
+      })
   }
 
   @Test func aLargeExporterDisplacesNoOther() throws {

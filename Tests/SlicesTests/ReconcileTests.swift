@@ -200,7 +200,7 @@ import Testing
     let rules = HostSliceRules.script(desired)
     #expect(rules.contains("elements = { \(endpoints[0].address) : 192.168.0.1 }"))
     #expect(rules.contains("snat ip to \(node.nodeAddress)"))
-    #expect(rules.contains("192.168.0.1 . tcp . 5432"))
+    #expect(rules.contains("\(endpoints[0].address) . tcp . 5432"))
     #expect(
       rules.contains("\"sl-blue\" tcp flags & (syn | rst | ack) == syn reject with tcp reset"))
   }

@@ -56,6 +56,10 @@ public enum NodePacketRules {
           chains.append(Chain("arriving-\(slice.key)", rules: arriving(slice)))
           forward.append("\(match)iifname \"\(slice.device)\" goto arriving-\(slice.key)")
         }
+        if let shared = sharedAddresses(slice) {
+          sets.append(shared)
+          forward += onlyExported(slice, at: shared.name).map { match + $0 }
+        }
         forward += (slice.overlay == .service ? leaving(slice) : pod(slice)).map { match + $0 }
       }
     }
@@ -222,6 +226,26 @@ public enum NodePacketRules {
 
   private static func exported(_ slice: SlicePart, _ match: String) -> [String] {
     EndpointRules.accepting(match, slice: slice.key, family: slice.family)
+  }
+
+  /// Returns the slice addresses whose Pod also has other ports of another service; `nil` unless access rules depend on that.
+  /// With overlay `pod` all ports of a Pod are open, so a rule for one service would open the other.
+  private static func sharedAddresses(_ slice: SlicePart) -> ElementSet? {
+    guard slice.overlay == .pod, slice.access?.isEnforced == true else { return nil }
+    let shared = Dictionary(grouping: slice.endpoints, by: \.target).values.filter { endpoints in
+      Set(endpoints.map { Set($0.ports.map { "\($0.transport) \($0.targetPort)" }) }).count > 1
+    }
+    return ElementSet(
+      "shared-\(slice.key)", slice.family, addresses: shared.joined().map(\.address).sorted())
+  }
+
+  private static func onlyExported(_ slice: SlicePart, at set: String) -> [String] {
+    let ip = slice.family.nftName
+    let call =
+      "iifname \"\(slice.device)\" \(ip) saddr \(slice.cidr) ct direction original ct state new "
+      + "ct status dnat ct original \(ip) daddr @\(set)"
+    return ["\(call) meta l4proto \(slice.family.nftICMP) accept"] + exported(slice, call)
+      + EndpointRules.refusal(call)
   }
 
   /// Addresses stay as they are; a Pod's link carries its own address only.

@@ -30,7 +30,7 @@ struct LoopbackRules {
     ]
     let admitted = [
       "ct state established,related", "meta l4proto icmp",
-      "ct reply ip saddr . meta l4proto . th dport @open-\(slice.slice)",
+      "ct original ip daddr . meta l4proto . th dport @open-\(slice.slice)",
     ]
     delivery =
       admitted.map { "\(guest) \($0) ip daddr set ct reply ip saddr accept" }

@@ -59,7 +59,10 @@ public struct AccessCompiler: Equatable, Sendable {
   /// the first ones pay for the permits that all share.
   private mutating func compile(_ exports: [ServiceExport], room: Int) {
     let exporters = Dictionary(grouping: exports, by: \.cluster).map { cluster, exports in
-      (size: exports.reduce(0) { $0 + $1.endpoints.count }, cluster: cluster, exports: exports)
+      (
+        size: exports.reduce(0) { $0 + $1.endpoints.count }, cluster: cluster,
+        exports: Self.smallestNamespacesFirst(exports)
+      )
     }.sorted { ($0.size, $0.cluster) < ($1.size, $1.cluster) }
     for parts in [1, 8] where parts == 1 || !truncated.isEmpty {
       truncated = []
@@ -78,15 +81,10 @@ public struct AccessCompiler: Equatable, Sendable {
     }
   }
 
-  /// Returns true if one of the offers opens a port that `own` lacks. An offer without ports opens all.
-  private static func exceed(_ offers: Set<[ServicePort]>, _ own: [ServicePort]) -> Bool {
-    offers.count > 1
-      && offers.contains { offer in
-        offer.isEmpty
-          || offer.contains { port in
-            !own.contains { $0.transport == port.transport && $0.targetPort == port.targetPort }
-          }
-      }
+  private static func smallestNamespacesFirst(_ exports: [ServiceExport]) -> [ServiceExport] {
+    Dictionary(grouping: exports, by: \.service.namespace).map { namespace, exports in
+      (exports.reduce(0) { $0 + $1.endpoints.count + $1.ports.count }, namespace, exports)
+    }.sorted { ($0.0, $0.1) < ($1.0, $1.1) }.flatMap(\.2)
   }
 
   /// Gives a filter of the same rules the destinations that its callers have now.
@@ -116,13 +114,8 @@ public struct AccessCompiler: Equatable, Sendable {
     var table = DestinationTable(incoming) {
       Permit(rule: $0.name, blocks: $0.source.cluster.flatMap { blocks[$0] } ?? [])
     }
-    // Packet rules open ports by real address, which several services can have.
-    var offers: [IPAddress: Set<[ServicePort]>] = [:]
-    for endpoint in endpoints { offers[endpoint.target, default: []].insert(endpoint.ports) }
     for endpoint in endpoints {
-      _ = table.add(
-        endpoint.address, of: endpoint.service, endpoint.ports,
-        sharesTarget: Self.exceed(offers[endpoint.target] ?? [], endpoint.ports), limit: .max)
+      _ = table.add(endpoint.address, of: endpoint.service, endpoint.ports, limit: .max)
     }
     out.inbound = table.destinations
     out.gateways = gateways.sorted()

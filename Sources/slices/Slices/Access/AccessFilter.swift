@@ -11,8 +11,6 @@ public struct AccessFilter: Hashable, Sendable {
     var blocks: [IPPrefix] = []
     /// A port that clients dial; `nil`: all.
     var port: PolicyPort?
-    /// True if it admits ICMP and no port. Earlier releases ignore such a permit.
-    var isPing = false
   }
 
   /// Slice addresses that have the same permits.
@@ -105,6 +103,8 @@ extension AccessFilter.Destination {
   public init(_ json: JSON) {
     addresses = json["addresses"]?.addresses
     permits = (json["permits"]?.array ?? []).compactMap(AccessFilter.Permit.init)
+    // A misspelt `addresses` would open every address.
+    if addresses == nil, json.members?.count != 1 { addresses = [] }
   }
 }
 
@@ -114,7 +114,7 @@ extension AccessFilter.Permit {
       "rule": .string(rule), "group": group.map { .string($0) },
       "blocks": blocks.isEmpty ? nil : .descriptions(blocks),
       "port": port.map { .integer(Int64($0.port)) },
-      "protocol": isPing ? "ICMP" : port.map { .string($0.transport.rawValue) },
+      "protocol": port.map { .string($0.transport.rawValue) },
     ])
   }
 
@@ -127,7 +127,6 @@ extension AccessFilter.Permit {
     {
       port = PolicyPort(port: Int(number), transport: transport)
     }
-    isPing = json["protocol"] == "ICMP"
     // A field that was not understood would widen the permit.
     guard NameRules.isLabel(rule), self.json.members?.count == json.members?.count else {
       return nil

@@ -15,12 +15,13 @@ public struct EndpointRules: Sendable {
   /// The rules for chains of type `nat`, where packets come in.
   public private(set) var translation: [String] = []
 
-  /// Returns the rules that accept translated packets to open ports.
+  /// Returns the rules that accept translated packets to open ports. Several services can have one real address, so the
+  /// slice address that the client dialled decides.
   ///
   /// - Parameter match: what each rule begins with.
   public static func accepting(_ match: String, slice: String, family: IPAddress.Family) -> [String]
   {
-    let address = "\(family.nftName) daddr"
+    let address = "ct original \(family.nftName) daddr"
     return [
       "\(match) \(address) . meta l4proto . th dport @open-\(slice) accept",
       "\(match) \(address) @portless-\(slice) meta l4proto { tcp, udp, sctp } accept",
@@ -49,7 +50,7 @@ public struct EndpointRules: Sendable {
       endpoint.ports.map {
         Element(
           .port(
-            IPEndpoint(endpoint.target, port: $0.targetPort), transport: Self.name($0.transport)))
+            IPEndpoint(endpoint.address, port: $0.targetPort), transport: Self.name($0.transport)))
       }
     }
     sets = [
@@ -57,7 +58,7 @@ public struct EndpointRules: Sendable {
       ElementSet("open-\(slice)", ["type \(type) . inet_proto . inet_service"], open),
       // Not a range of ports in the set above: new kernels refuse the rule that nftables 1.0.6 makes for such a set.
       ElementSet(
-        "portless-\(slice)", family, addresses: endpoints.filter(\.ports.isEmpty).map(\.target)),
+        "portless-\(slice)", family, addresses: endpoints.filter(\.ports.isEmpty).map(\.address)),
     ]
     // One map for each protocol: nftables 0.9.8 refuses a map from three fields to two.
     for transport in TransportProtocol.allCases {
