@@ -110,7 +110,7 @@ spec:
       expression: >-
         request.namespace != request.userInfo.username.split(':')[2]
         && !(request.namespace == 'default' && variables.service == 'kubernetes')
-        && namespaceObject.metadata.?labels[?'starling.dev/span'].orValue('') != 'false'
+        && namespaceObject.metadata.?labels[?'starling.dev/span'].orValue('true') == 'true'
     # The kubelet would lead new Pods to such a Service instead of the API server.
     - name: mayHoldName
       expression: >-

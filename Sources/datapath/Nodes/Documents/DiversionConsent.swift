@@ -50,9 +50,9 @@ enum DiversionConsent {
     -> K8s.Service?
   {
     let key = ObjectKey(namespace: name.namespace, name: name.name)
-    let namespace = objects[ObjectID(.namespaces, ObjectKey(name: key.namespace))]
-    guard !name.namespace.hasPrefix("kube-"), name != apiServers, let labels = namespace?.labels,
-      labels[ObjectNames.slice] == slice, labels[ObjectNames.span] != "false",
+    let namespace = objects.get(K8s.Namespace.self, ObjectKey(name: key.namespace))
+    guard !name.namespace.hasPrefix("kube-"), name != apiServers, let namespace,
+      namespace.labels[ObjectNames.slice] == slice, !namespace.forbidsSpanning,
       let service = objects.get(K8s.Service.self, key),
       service.annotations[ObjectNames.span] ?? "true" == "true"
     else { return nil }

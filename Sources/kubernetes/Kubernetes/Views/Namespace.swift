@@ -5,5 +5,8 @@ extension K8s {
     public let object: KubernetesObject
 
     public init(_ object: KubernetesObject) { self.object = object }
+
+    /// True if its Services must not span a slice. A misspelt `false` counts too.
+    public var forbidsSpanning: Bool { labels[ObjectNames.span] ?? "true" != "true" }
   }
 }

@@ -46,10 +46,10 @@ struct Borrower {
 
     /// Returns what keeps the policy from moving a Service's clients away from its own Pods.
     func obstacle(for service: K8s.Service, _ reader: ServiceReader) -> PolicyObstacle? {
-      let wishes = [
-        service.annotations[ObjectNames.span], reader.namespace?.labels[ObjectNames.span],
-      ]
-      if wishes.contains("false") || service.internalTrafficPolicy == "Local" {
+      let isForbidden = reader.namespace?.forbidsSpanning == true
+      if isForbidden || service.annotations[ObjectNames.span] == "false"
+        || service.internalTrafficPolicy == "Local"
+      {
         return .localService
       }
       if service.isHeadless { return .headless }

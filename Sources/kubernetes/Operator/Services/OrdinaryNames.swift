@@ -148,8 +148,9 @@ struct OrdinaryNames: Sendable {
       namespace != input.reader.configuration.home
     else { return "namespace \(namespace) takes part in no slice" }
     guard slice.dns.ordinaryNames else { return "slice \(slice.name) lacks dns.ordinaryNames" }
-    return input.namespace?.labels[ObjectNames.span] == "false"
-      ? "namespace \(namespace) has the label \(ObjectNames.span)=false" : nil
+    guard let own = input.namespace, own.forbidsSpanning else { return nil }
+    return
+      "namespace \(namespace) has the label \(ObjectNames.span)=\(own.labels[ObjectNames.span] ?? "")"
   }
 
   private mutating func remember(_ have: K8s.Service?, isImported: Bool, _ input: Input) {

@@ -42,6 +42,9 @@ public struct LocalServices: Hashable, Sendable {
 
   /// Reads every entry that is valid. A service with a mistake stays as it was, if it was there.
   ///
+  /// A narrow entry takes its addresses out of a wider prefix. So that no mistake puts them back, the workloads stay as they were
+  /// while any has a mistake, and the endpoints of former services keep their namespace while a service has no valid name.
+  ///
   /// Throws if the document says nothing: an empty file may be one that is being written.
   public init(
     _ document: Value, keeping old: LocalServices, _ problems: inout [FieldError]
@@ -65,29 +68,47 @@ public struct LocalServices: Hashable, Sendable {
       old.services.map { ($0.service, $0) }, uniquingKeysWith: { first, _ in first })
     services = []
     workloads = []
-    var seen: Set<ServiceName> = []
+    var (seen, hasUnnamed) = (Set<ServiceName>(), false)
     for (item, path) in items {
       let mistakes = FieldErrors()
       let service = LocalService(item, at: path, errors: mistakes)
       problems += mistakes.errors
-      guard let service else { continue }
+      guard let service else {
+        hasUnnamed = true
+        continue
+      }
       guard seen.insert(service.service).inserted else {
         errors.add(path, "the service \(service.service) is listed twice")
         continue
       }
       if let valid = mistakes.isEmpty ? service : known[service.service] { services.append(valid) }
     }
+    for var former in old.services where hasUnnamed && !seen.contains(former.service) {
+      former.export = nil
+      services.append(former)
+    }
+    let mistakes = FieldErrors()
     for (item, path) in sources {
-      if let workload = LocalWorkload(item, at: path, errors: errors) { workloads.append(workload) }
+      if let workload = LocalWorkload(item, at: path, errors: mistakes) {
+        workloads.append(workload)
+      }
     }
     if !reader.isAbsent("hostNamespace") {
       hostNamespace = reader.label("hostNamespace") ?? old.hostNamespace
     }
     reader.ignore(["hostNamespace"])
+    let count = errors.errors.count
     reader.refuseUnknownFields()
-    settleRanges(errors)
-    settleOwners(errors)
-    problems += errors.errors
+    settleRanges(mistakes)
+    settleOwners(mistakes)
+    // An unknown field may be a misspelt `workloads`.
+    if !mistakes.isEmpty || (errors.errors.count > count && sources.isEmpty) {
+      let exact = workloads.filter { !$0.addresses.isEmpty }.map {
+        LocalWorkload(namespace: $0.namespace, addresses: $0.addresses)
+      }
+      workloads = old.workloads.isEmpty ? exact : old.workloads
+    }
+    problems += mistakes.errors + errors.errors
   }
 
   /// Fields that were left empty where that has an effect which a template's writer may not expect.

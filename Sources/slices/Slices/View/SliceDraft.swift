@@ -58,6 +58,11 @@ struct SliceDraft: Sendable {
     readExports(source, previous)
   }
 
+  /// Returns true if a section's register exists, and has never been readable.
+  func isUnreadable(_ section: SlicePath.Section) -> Bool {
+    problems.contains { [path = SlicePath.section(name, section).text] in $0.path == path }
+  }
+
   /// The registers that other slices of a cluster are checked against.
   var structure: [Register?] {
     [network?.register, qos?.register] + members.sorted { $0.key < $1.key }.map(\.value.register)

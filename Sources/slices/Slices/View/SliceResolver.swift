@@ -21,12 +21,17 @@ struct SliceResolver {
   func view(of name: String, owners: AddressOwners?) -> SliceView {
     guard let draft = drafts[name] else { return SliceView(name: name) }
     var view = SliceView(name: name, network: draft.network?.section)
-    view.isolation = draft.isolation?.section ?? SliceIsolation()
+    // A section that cannot be read opens nothing.
+    view.isolation =
+      draft.isolation?.section ?? SliceIsolation(enabled: draft.isUnreadable(.isolation))
     view.rotation = draft.rotation?.section ?? SliceRotation()
     view.qos = draft.qos?.section ?? SliceQoS()
     view.dns = draft.dns?.section ?? SliceDNS()
     view.placement = draft.placement?.section ?? SlicePlacement()
-    view.exportRules = draft.exportRules?.section ?? ExportRules()
+    view.exportRules =
+      draft.exportRules?.section
+      ?? ExportRules(
+        rules: draft.isUnreadable(.exports) ? [.init(services: ["*"], clusters: [])] : [])
     view.traffic = draft.traffic?.section ?? SliceTraffic()
     view.access = draft.access
     view.spreads = draft.spreads.sorted { $0.key < $1.key }.map(\.value.section)
