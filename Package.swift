@@ -418,7 +418,8 @@ let package = Package(
     .executableTarget(
       name: "starling-fuzz",
       dependencies: [
-        "Base", "CSteps", "Daemon", "Host", "Identity", "Membership", "Naming", "Peer", "PeerIO",
+        "Base", "CSteps", "Daemon", "Host", "Identity", "Kubernetes", "Membership", "Naming",
+        "Peer", "PeerIO",
         "Replication", "SetReconciliation", "Slices", "Tunnel", "Wire",
         .product(name: "NIOCore", package: "swift-nio"),
       ], path: "Tests/Fuzz", swiftSettings: settings),

@@ -2,6 +2,7 @@
 func allTargets() -> [FuzzTarget] {
   [
     datagramTarget(), frameTarget(), changesetTarget(), sketchTarget(), tokenTarget(),
-    manifestTarget(), dnsTarget(), tunnelTarget(), offloadTarget(), shapingTarget(), streamTarget(),
+    manifestTarget(), jsonTarget(), dnsTarget(), tunnelTarget(), offloadTarget(), shapingTarget(),
+    streamTarget(),
   ]
 }

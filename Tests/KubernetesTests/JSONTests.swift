@@ -31,6 +31,12 @@ import Testing
     #expect((try? JSON(parsing: [0x22, 0xed, 0xa0, 0x80, 0x22] as [UInt8])) == nil)
   }
 
+  @Test func namesCompareByTheirBytes() throws {
+    let json = try JSON(parsing: #"{"caf\u00e9":1,"cafe\u0301":2,"\u212aind":3,"Kind":4}"#)
+    #expect(["caf\u{e9}", "cafe\u{301}", "\u{212a}ind", "Kind"].map { json[$0] } == [1, 2, 3, 4])
+    #expect(try JSON(parsing: json.bytes).bytes == json.bytes)
+  }
+
   @Test func depthIsBounded() {
     func nested(_ depth: Int) -> String {
       String(repeating: "[", count: depth) + String(repeating: "]", count: depth)

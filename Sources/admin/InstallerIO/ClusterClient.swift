@@ -45,13 +45,16 @@ package struct ClusterClient: Sendable {
     let what = "read \(type) \(key)"
     let response = try await send(.get(ObjectID(type, key)), what)
     if response.status == 404 { return nil }
-    guard response.isSuccess, let json = try? JSON(parsing: response.body) else {
-      throw failure(response.failure, what)
+    guard response.isSuccess else { throw failure(response.failure, what) }
+    do throws(JSONError) {
+      return KubernetesObject(try JSON(parsing: response.body))
+    } catch {
+      throw AdminError(
+        .failed, "\(context): cannot \(what): \(error)", fix: "Make the object smaller.")
     }
-    return KubernetesObject(json)
   }
 
-  /// Objects of a type; none where the type is not served.
+  /// Objects of a type; none where the type is not served. An unreadable object is left out, with a warning.
   ///
   /// - Parameter most: no more pages are read after this number of objects.
   package func list(
@@ -59,18 +62,31 @@ package struct ClusterClient: Sendable {
   ) async throws -> [KubernetesObject] {
     let what = "list \(type)"
     var out: [KubernetesObject] = []
-    var token = ""
-    repeat {
-      let response = try await send(
-        .list(type, namespace: namespace, labelSelector: labels, limit: 100, continuing: token),
-        what)
+    var (token, size) = ("", PageSize(100))
+    while out.count < most {
+      let response: APIResponse
+      do throws(TransportFailure) {
+        response = try await transport.sendPatiently(
+          .list(
+            type, namespace: namespace, labelSelector: labels, limit: size.count, continuing: token)
+        )
+      } catch {
+        if error == .tooLarge, size.shrink() { continue }
+        throw KubeconfigAdvice.failed("\(context): cannot \(what)", error, context: context)
+      }
       if response.status == 404 { return [] }
-      guard response.isSuccess, let json = try? JSON(parsing: response.body, limits: .page) else {
+      guard response.isSuccess, let page = ObjectPage(response.body) else {
         throw failure(response.failure, what)
       }
-      out += (json["items"]?.array ?? []).compactMap { KubernetesObject($0) }
-      token = json.at("metadata", "continue")?.string ?? ""
-    } while !token.isEmpty && out.count < most
+      for item in page.items {
+        if let object = item?.object { out.append(object) }
+        guard case .unreadable(let key, _, let reason) = item else { continue }
+        Terminal.write("warning: \(context): ignoring \(type.kind) \(key): \(reason)\n", to: .error)
+      }
+      size.record(bytes: response.body.count)
+      token = page.token
+      if token.isEmpty { break }
+    }
     return out
   }
 

@@ -62,7 +62,7 @@ actor ObstacleWatch {
       let response = try await client.send(
         .list(ObstacleSearch.events, namespace: home, fieldSelector: fields, limit: objectLimit),
         "list Events")
-      let items = (try? JSON(parsing: response.body, limits: .page))?["items"]?.array ?? []
+      let items = ObjectPage(response.body)?.objects.map(\.json) ?? []
       events += items.compactMap { KubernetesObject($0) }
     }
     return ObstacleSearch(objects, events: events).obstacles

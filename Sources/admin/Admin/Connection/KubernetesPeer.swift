@@ -41,9 +41,7 @@ package enum KubernetesPeer {
   private static func pods(_ transport: APITransport, _ address: PeerAddress) async throws
     -> [ObjectKey]
   {
-    var pods = try await list(transport, namespace: namespace, address)
-    // Helm installs where its user wants it.
-    if pods.isEmpty { pods = try await list(transport, namespace: "", address) }
+    let pods = try await find(transport, address)
     // The same order each time, so that a command reads what the one before it wrote.
     let running = pods.filter { $0.status["phase"] == "Running" && !$0.isTerminating }
       .sorted { $0.name < $1.name }
@@ -77,18 +75,42 @@ package enum KubernetesPeer {
     if case .kubernetes(let context) = address { context } else { "" }
   }
 
-  private static func list(
-    _ transport: APITransport, namespace: String, _ address: PeerAddress
-  ) async throws -> [KubernetesObject] {
-    let response: APIResponse
+  /// Returns the Pods of the peers. Helm can install them in any namespace, and any team can give a Pod their labels. So the
+  /// namespace is that of their ClusterRoleBinding. A user who cannot read it names another namespace in the kubeconfig.
+  private static func find(_ transport: APITransport, _ address: PeerAddress) async throws
+    -> [KubernetesObject]
+  {
+    let path = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/starling"
+    let binding = try await send(APIRequest(.get, path: path), transport, address)
+    let subjects = (try? JSON(parsing: binding.body))?["subjects"]?.array ?? []
+    let bound = subjects.first { $0["kind"] == "ServiceAccount" }?["namespace"]?.string
+    let pods = try await list(transport, namespace: bound ?? namespace, address)
+    guard pods.isEmpty, binding.status == 403 else { return pods }
+    let chosen = try? await list(transport, namespace: transport.namespace, address)
+    if let chosen, !chosen.isEmpty { return chosen }
+    throw AdminError(
+      .unreachable, "\(address): no peer runs in the namespace \(namespace)",
+      fix:
+        "If Starling is installed in another namespace, name it: kubectl config set-context \(context(address).isEmpty ? "--current" : context(address)) --namespace NAMESPACE"
+    )
+  }
+
+  private static func send(_ request: APIRequest, _ transport: APITransport, _ address: PeerAddress)
+    async throws -> APIResponse
+  {
     do throws(TransportFailure) {
-      response = try await transport.sendPatiently(
-        .list(.pods, namespace: namespace, labelSelector: labels, limit: 100))
+      return try await transport.sendPatiently(request)
     } catch {
       throw KubeconfigAdvice.failed("\(address)", error, context: context(address))
     }
-    if response.status == 403, namespace.isEmpty { return [] }
-    guard response.isSuccess, let list = try? JSON(parsing: response.body) else {
+  }
+
+  private static func list(
+    _ transport: APITransport, namespace: String, _ address: PeerAddress
+  ) async throws -> [KubernetesObject] {
+    let response = try await send(
+      .list(.pods, namespace: namespace, labelSelector: labels, limit: 100), transport, address)
+    guard response.isSuccess, let page = ObjectPage(response.body) else {
       throw AdminError(
         .failed, "\(address): the API server does not list Pods: \(response.failure)",
         fix: response.status == 401
@@ -96,7 +118,7 @@ package enum KubernetesPeer {
           : "Your user needs the Role starling-reader in \(Self.namespace), to list Pods and to forward the peers' ports."
       )
     }
-    return (list["items"]?.array ?? []).compactMap { KubernetesObject($0) }
+    return page.objects
   }
 
   /// Leads to a peer's port for the time of `body`, which receives a Unix socket.

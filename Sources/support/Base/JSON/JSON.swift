@@ -2,6 +2,9 @@
 ///
 /// Unlike `Value`, which holds registers, it has fractions and nests deeper. Objects are kept
 /// sorted by name, each name once, so equal documents are equal values.
+///
+/// Names compare by their bytes, as in the API server. Swift's strings compare by Unicode equivalence, under which
+/// "caf\u{e9}" equals "cafe\u{301}", and the Kelvin sign equals "K".
 public enum JSON: Hashable, Sendable {
   case null
   case bool(Bool)
@@ -20,6 +23,10 @@ public enum JSON: Hashable, Sendable {
       self.name = name
       self.value = value
     }
+
+    func isNamed(_ other: String) -> Bool { name == other && name.utf8.elementsEqual(other.utf8) }
+
+    func precedes(_ other: Member) -> Bool { name.utf8.lexicographicallyPrecedes(other.name.utf8) }
   }
 
   public static let empty = JSON.object([])
@@ -29,7 +36,7 @@ public enum JSON: Hashable, Sendable {
   public static func object(_ members: [String: JSON?]) -> JSON {
     .object(
       members.compactMap { name, value in value.map { Member(name, $0) } }
-        .sorted { $0.name < $1.name })
+        .sorted { $0.precedes($1) })
   }
 
   /// The member of an object; `nil` if this is none or has no such member.
@@ -49,15 +56,15 @@ public enum JSON: Hashable, Sendable {
           members.remove(at: index)
         }
       } else if let newValue {
-        let place = members.firstIndex { name < $0.name } ?? members.count
-        members.insert(Member(name, newValue), at: place)
+        let new = Member(name, newValue)
+        members.insert(new, at: members.firstIndex(where: new.precedes) ?? members.count)
       }
       self = .object(members)
     }
   }
 
   private static func index(of name: String, in members: [Member]) -> Int? {
-    members.firstIndex { $0.name == name }
+    members.firstIndex { $0.isNamed(name) }
   }
 
   /// The value at a path of member names.
@@ -109,6 +116,22 @@ public enum JSON: Hashable, Sendable {
     case .array(let items): .array(items.map(\.printable))
     case .object(let members): .object(members.map { Member($0.name, $0.value.printable) })
     case .null, .bool, .integer, .number: self
+    }
+  }
+
+  /// The approximate number of bytes that the value takes on the heap.
+  public var heapBytes: Int {
+    // A string of up to 15 bytes is stored inline. Longer ones and arrays have a header.
+    let header = 48
+    func size(of text: String) -> Int { text.utf8.count > 15 ? header + text.utf8.count : 0 }
+    return switch self {
+    case .null, .bool, .integer, .number: 0
+    case .string(let text): size(of: text)
+    case .array(let items): items.reduce(header) { $0 + MemoryLayout<JSON>.stride + $1.heapBytes }
+    case .object(let members):
+      members.reduce(header) {
+        $0 + MemoryLayout<Member>.stride + size(of: $1.name) + $1.value.heapBytes
+      }
     }
   }
 

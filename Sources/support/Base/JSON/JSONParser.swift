@@ -29,7 +29,7 @@ public struct JSONLimits: Hashable, Sendable {
   public static let depth = 64
   /// A page of a list: 500 objects of at most a few KiB, some far larger.
   public static let page = JSONLimits(bytes: 64 << 20, values: 4_000_000)
-  /// One object: etcd takes 1.5 MiB, JSON is up to a few times its Protobuf form.
+  /// One object. etcd takes 1.5 MiB, and only a text of escapes is more than five times as long in JSON.
   public static let object = JSONLimits(bytes: 8 << 20, values: 1_000_000)
 
   public init(bytes: Int, values: Int) {
@@ -145,18 +145,17 @@ private struct JSONParser {
       let name = try string()
       skipSpace()
       try expect(UInt8(ascii: ":"), "':'")
-      let value = try value(depth: depth + 1)
-      if let last = members.last?.name, last >= name { isSorted = false }
-      members.append(JSON.Member(name, value))
+      let member = JSON.Member(name, try value(depth: depth + 1))
+      if isSorted, members.last?.precedes(member) == false { isSorted = false }
+      members.append(member)
       skipSpace()
       if next == UInt8(ascii: "}") { break }
       try expect(UInt8(ascii: ","), "',' or '}'")
     }
     offset += 1
     if !isSorted {
-      members.sort { $0.name < $1.name }
-      for index in members.indices.dropFirst() where members[index].name == members[index - 1].name
-      {
+      members.sort { $0.precedes($1) }
+      for index in members.indices.dropFirst() where !members[index - 1].precedes(members[index]) {
         throw .duplicateName(members[index].name, at: offset)
       }
     }
