@@ -230,13 +230,12 @@ private struct Watched {
     #expect(world.isEqual && world.machine.isSynced)
   }
 
-  @Test func aPageThatIsTooLargeIsHalved() {
+  @Test func aPageThatIsTooLargeIsAskedForAgainAtOnceWithFewerObjects() {
     var world = Watched(pageSize: 16)
     for index in 0..<10 { world.server.write("s\(index)", value: 1) }
     world.largestPage = 5
     world.handle(.start)
-    world.advance(.seconds(10))
-    #expect(world.events.count { $0 == .failed(.tooLarge) } == 2 && world.isEqual)
+    #expect(world.isEqual && world.machine.isSynced && world.machine.store.failure == nil)
   }
 
   @Test func aCutLineIsToldAgain() {
@@ -354,7 +353,7 @@ private struct Watched {
     for index in 0..<6 { world.server.write("s\(index)", value: 1) }
     world.handle(.start)
     #expect(world.machine.store.isTruncated && world.machine.store.count == 4)
-    #expect(world.events.filter { $0 == .truncated }.count == 1)
+    #expect(world.events.count { if case .overflowed = $0 { true } else { false } } == 1)
   }
 
   @Test(arguments: [nil, TransportFailure.timedOut])

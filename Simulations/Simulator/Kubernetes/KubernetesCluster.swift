@@ -33,6 +33,7 @@ final class KubernetesCluster: TrafficCluster {
     server.onChange = { [unowned self] in objectChanged($0) }
     createNodes()
     application.install()
+    if plan.hasOtherTeam { OtherTeam(site, server: server, seed: plan.seed).start() }
   }
 
   /// The running peers, ascending by machine.

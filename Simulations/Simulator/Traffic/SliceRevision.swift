@@ -26,7 +26,8 @@ struct SliceRevision {
     ])
     manifest.members = members.map {
       SliceMember(
-        cluster: "c\($0 + 1)", namespaces: [TrafficPlan.namespace],
+        cluster: "c\($0 + 1)",
+        namespaces: (plan.hasOtherTeam ? [OtherTeam.namespace] : []) + [TrafficPlan.namespace],
         gateway: MemberGateway(replicas: plan.clusters[$0].gateways))
     }
     manifest.dns = SliceDNS(

@@ -144,6 +144,9 @@ extension TrafficPlan {
   /// Returns true for the seeds of the swarm that have clusters with traffic.
   public static func isRun(for seed: UInt64) -> Bool { seed % 4 == 1 }
 
+  /// True if the Kubernetes clusters have an `OtherTeam`.
+  var hasOtherTeam: Bool { seed % 64 == 25 }
+
   public init(seed: UInt64) {
     var rng = SeedStreams(seed: seed).stream("traffic plan")
     self.seed = seed

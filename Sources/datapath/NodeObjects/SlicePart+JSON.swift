@@ -98,7 +98,7 @@ extension Neighbour {
 }
 
 extension SlicePart.Endpoint {
-  fileprivate var json: JSON {
+  public var json: JSON {
     .object([
       "address": .text(address), "target": .text(target), "service": service.map(JSON.text),
       "ports": .array(ports.map(\.json)), "pod": pod.isEmpty ? nil : .string(pod),

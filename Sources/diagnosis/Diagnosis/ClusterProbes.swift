@@ -1,5 +1,5 @@
 public import Base
-internal import Kubernetes
+public import Kubernetes
 internal import Slices
 
 /// The results of a peer's requests to its own Kubernetes cluster. A request that was not made leaves the default.
@@ -10,6 +10,9 @@ public struct ClusterProbes: Sendable {
   public static let kubeProxyPort: UInt16 = 10256
 
   public var hasOpenWatch = true
+  /// The watches that fail now.
+  public var watchFailures: [ResourceType: WatchFailure] = [:]
+  public var now = Instant.zero
   /// The access reviews that the API server answered.
   public var reviews: [(right: String, isAllowed: Bool)]?
   /// The answer of the Pods' resolver for the zone of the ClusterSet.
@@ -34,6 +37,16 @@ public struct ClusterProbes: Sendable {
         Finding(
           .apiServerUnreachable, "apiserver",
           "\(cause); if no other peer reaches it, \(Self.staleImports), and a Service that gets its first Pod can refuse some clients outside of the slice"
+        ))
+    }
+    let lasting = watchFailures.filter { now - $0.value.since >= WatchFailure.patience }
+    // If the API server is unreachable, all watches fail for that reason.
+    for (type, failure) in lasting.sorted(by: { $0.key < $1.key }) where out.isEmpty || hasOpenWatch
+    {
+      out.append(
+        Finding(
+          .watchFailing, "watch/\(type.plural)",
+          "\(failure.reason); the peer misses changes of this type, so no change counts as in force"
         ))
     }
     if let missing = reviews?.filter({ !$0.isAllowed }).map(\.right), !missing.isEmpty {

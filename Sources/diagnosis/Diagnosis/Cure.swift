@@ -117,6 +117,8 @@ struct Cure {
     case .failbackStalled:
       "Delete the borrowed endpoints. A peer creates them again when it can write to the API server."
     case .apiServerUnreachable: "Check the API server, and NetworkPolicies in the peer's namespace."
+    case .watchFailing: "Fix the API server's error for this type. The peer keeps trying."
+    case .objectIgnored: "Delete the objects, or make them smaller."
     case .rightsMissing: "Apply Starling's manifests again; with Helm, run `helm upgrade`."
     case .crdMissing: "Apply Starling's CRDs again."
     case .objectRefused: "Change the quota or admission policy that the message names."

@@ -76,6 +76,8 @@ public enum FindingCode: String, CaseIterable, Sendable {
 
   // Kubernetes.
   case apiServerUnreachable = "APIServerUnreachable"
+  case watchFailing = "WatchFailing"
+  case objectIgnored = "ObjectIgnored"
   case endpointsStale = "EndpointsStale"
   case failbackStalled = "FailbackStalled"
   case rightsMissing = "RightsMissing"
@@ -114,7 +116,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .olderSigner, .signerExpired, .quotaNearlyFull, .labelNotInGit, .reverseZoneMissing,
       .sliceMissing, .sliceStalled, .annotationIgnored, .nameAmbiguous, .limitReached,
       .checkFailing, .probeFailing, .probeNeverAnswered, .probesUnavailable, .connectionsDenied,
-      .connectionsNotCounted, .endpointsStale:
+      .connectionsNotCounted, .endpointsStale, .objectIgnored:
       .warning
     default: .error
     }
@@ -146,7 +148,8 @@ public enum FindingCode: String, CaseIterable, Sendable {
 
   /// Whether it concerns only the peer that reports it. All peers of a cluster report the other codes alike.
   var concernsOnePeer: Bool {
-    [.storageFailing, .storageLow, .nameServerSilent, .apiServerUnreachable].contains(self)
+    [.storageFailing, .storageLow, .nameServerSilent, .apiServerUnreachable, .watchFailing]
+      .contains(self)
   }
 
   /// Whether its findings can name services, which only members of a slice may know.
@@ -155,7 +158,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .namespaceNotInSlice, .exportRefused, .exportConflict, .noReadyEndpoints,
       .endpointOverlap, .endpointUnreachable, .servicesFileInvalid, .objectRefused, .sliceStalled,
       .annotationIgnored, .nameAmbiguous, .limitReached, .checkFailing, .probeFailing,
-      .probeNeverAnswered,
+      .probeNeverAnswered, .objectIgnored,
     ].contains(self)
   }
 }

@@ -32,7 +32,7 @@ public struct ObjectDiagnosis: Sendable {
     let stated = warnings.filter { !Self.isCovered($0.reason) }.map {
       Finding(reason: $0.reason, Self.name(of: $0.about), $0.note, slice: slice(of: $0.about))
     }
-    return refused + stated + stalledSlices + ignoredAnnotations
+    return refused + stated + stalledSlices + ignoredAnnotations + ignoredObjects
   }
 
   private static func isCovered(_ reason: String) -> Bool {
@@ -50,6 +50,23 @@ public struct ObjectDiagnosis: Sendable {
             .sliceStalled, Self.name(of: id), "\($0.reason): \($0.message)", slice: slice(of: id),
             facts: Facts(slice: object.name))
         }
+    }
+  }
+
+  private var ignoredObjects: [Finding] {
+    (objects?.gaps ?? [:]).values.joined().sorted().compactMap { id in
+      let namespace = id.key.namespace
+      if let reason = objects?[id.type]?.unreadable[namespace]?[id.key.name] {
+        return Finding(
+          .objectIgnored, Self.name(of: id), "the peer cannot read it: \(reason)",
+          slice: slice(of: id))
+      }
+      // QuotaFull reports a full store of cluster-scoped objects.
+      guard !namespace.isEmpty else { return nil }
+      return Finding(
+        .objectIgnored, "namespace/\(namespace)",
+        "the peer has no room for all its \(id.type.plural), or cannot read many of them",
+        slice: slice(of: id))
     }
   }
 

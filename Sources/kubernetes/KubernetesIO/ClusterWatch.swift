@@ -1,4 +1,5 @@
 internal import Base
+internal import Host
 internal import Identity
 package import Kubernetes
 package import Logging
@@ -13,6 +14,8 @@ package actor ClusterWatch {
   private let changed: @Sendable (ResourceType, [ObjectKey]) -> Void
   private var watches: [ResourceType: Watch] = [:]
   private var isStopped = false
+  /// `nil` if the process has no memory limit.
+  private static let budget = ProcessMetrics.memoryLimit().map(WatchBudget.init)
 
   private struct Watch {
     var machine: WatchMachine
@@ -44,7 +47,8 @@ package actor ClusterWatch {
   package func start(_ configurations: [WatchConfiguration]) {
     for configuration in configurations where watches[configuration.type] == nil {
       watches[configuration.type] = Watch(
-        machine: WatchMachine(configuration, seed: Sodium.randomSeed()))
+        machine: WatchMachine(
+          Self.budget?.limit(configuration) ?? configuration, seed: Sodium.randomSeed()))
       handle(configuration.type, .start)
     }
   }
@@ -95,6 +99,11 @@ package actor ClusterWatch {
   /// Whether the server answers any of the watches.
   package var isConnected: Bool { watches.values.contains { $0.machine.isConnected } }
 
+  /// The watches that fail now, also those that have never listed their type.
+  package var failures: [ResourceType: WatchFailure] {
+    watches.compactMapValues(\.machine.store.failure)
+  }
+
   package var counts: [ResourceType: EventCounts] { watches.mapValues(\.events) }
 
   // MARK: One watch
@@ -105,6 +114,9 @@ package actor ClusterWatch {
     watches[type]?.machine.handle(input, now: SystemClock.now.instant, effects: &effects)
     for effect in effects { perform(effect, type) }
     schedule(type)
+    if let excess = Self.budget?.excess(in: watches.mapValues(\.machine.store)) {
+      handle(excess.type, .shed(excess))
+    }
   }
 
   private func perform(_ effect: WatchMachine.Effect, _ type: ResourceType) {
@@ -196,8 +208,14 @@ package actor ClusterWatch {
       logger.error(
         "malformed response", metadata: what.merging(["reason": "\(why)"]) { $1 })
     case .notServed: logger.notice("resource type not served", metadata: what)
-    case .truncated:
-      logger.error("object limit reached; deletions paused", metadata: what)
+    case .overflowed(let namespace):
+      logger.error(
+        "object limit reached; ignoring objects of the largest namespace",
+        metadata: what.merging(["namespace": "\(namespace)"]) { $1 })
+    case .unreadable(let key, let why):
+      logger.warning(
+        "ignoring an unreadable object",
+        metadata: what.merging(["object": "\(key)", "reason": "\(why)"]) { $1 })
     }
   }
 }

@@ -21,6 +21,8 @@ package actor ObjectWriter {
 
   /// The reasons why the API server refuses objects that are still to be written; at most 64.
   package private(set) var refusals: [ObjectID: String] = [:]
+  /// All objects that are refused and still to be written.
+  package private(set) var refused: Set<ObjectID> = []
 
   package init(
     _ transport: APITransport, logger: Logger, mayWrite: @escaping @Sendable () async -> Bool,
@@ -35,8 +37,9 @@ package actor ObjectWriter {
   }
 
   package func replace(_ actions: [ObjectDiffer.Action]) {
-    if !refusals.isEmpty {
+    if !refused.isEmpty {
       let wanted = Set(actions.map(\.id))
+      refused.formIntersection(wanted)
       refusals = refusals.filter { wanted.contains($0.key) }
     }
     run { $0.replace(actions, now: $1, effects: &$2) }
@@ -44,7 +47,7 @@ package actor ObjectWriter {
 
   package func clear() {
     queue.clear()
-    refusals = [:]
+    (refusals, refused) = ([:], [])
     timer?.cancel()
   }
 
@@ -73,6 +76,7 @@ package actor ObjectWriter {
     case .done(let action):
       count(action, "done")
       refusals[action.id] = nil
+      refused.remove(action.id)
       logger.debug(
         "object written", metadata: ["object": "\(action.id)", "how": "\(action.kind.rawValue)"])
       if action.kind == .revert { reverted(action.id) }
@@ -81,6 +85,7 @@ package actor ObjectWriter {
       let isExpected =
         failure.isConflict || failure.isNotFound || failure.isNamespaceTerminating
       if !isExpected, refusals.count < 64 { refusals[action.id] = "\(failure)" }
+      if !isExpected, refused.insert(action.id).inserted { compare() }
       let level: Logger.Level = isExpected ? .debug : .warning
       logger.log(
         level: level, "object refused",

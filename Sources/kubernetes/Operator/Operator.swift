@@ -11,6 +11,8 @@ public import Slices
 public struct Operator: Sendable {
   /// How often a pass runs while gateways report, or while a gateway lacks a key or a certificate.
   static let gatewayInterval: Duration = .seconds(5)
+  /// How often a pass runs while a watch fails, because its recovery may change no object.
+  static let watchInterval: Duration = .seconds(1)
   /// How often a SignedChangeset that waits for something is submitted again.
   static let intakeInterval: Duration = .seconds(10)
   /// How long a new follower prefers the leader's imports to its own plan. It does not know which addresses the leader
@@ -34,6 +36,7 @@ public struct Operator: Sendable {
   private var hasTakenOver = false
   /// The time of the first pass that knew the objects.
   private var startedAt: Instant?
+  private var refused: Set<ObjectID> = []
   private var resolved: [String: [IPAddress]] = [:]
   /// The slice that each namespace names in its label.
   private var labels: [String: String] = [:]
@@ -112,6 +115,7 @@ public struct Operator: Sendable {
       if leadership.isLeader, !current.isLeader { effects.append(.stepDown) }
       if !current.isLeader { hasTakenOver = false }
       leadership = current
+    case .refused(let ids): refused = ids
     case .resolved(let addresses): resolved = addresses
     case .sliceOutcomes(let outcomes): mirrors.outcomes = outcomes
     case .observe(let observation):
@@ -143,7 +147,9 @@ public struct Operator: Sendable {
     if objects == nil || !changed.isEmpty { changed = .all } else { changed = changes }
     objects = current
     guard let current else { return }
-    if !current.isServed(.serviceExports) { effects.append(.watch(Self.oldWatches)) }
+    if !current.isServed(.serviceExports) {
+      effects.append(.watch(Self.oldWatches(in: configuration.cluster.namespace)))
+    }
     useServedVersion(current)
     if changed.contains(where: ClusterNetworks.depend) {
       effects.append(.inform(.networks(ClusterNetworks.local(current))))
@@ -289,9 +295,11 @@ public struct Operator: Sendable {
       of: plan.scaleOrders, objects, mayWrite: leadership.mayWrite, now: now.instant)
     let departing = spreads.departures.services(now: now.instant)
     services.inputs.set(\.departing, to: departing.reduce(into: [:]) { $0[$1] = true })
+    let unfit = nodes.room.refusals
     let imports = services.plan(
       objects, plan.viewOfClients, reachability: plan.reachability,
-      refusals: plan.refusals.compactMapValues(\.first?.reason), now: now.wall)
+      refusals: plan.refusals.compactMapValues(\.first?.reason).merging(unfit) { first, _ in first
+      }, now: now.wall)
     if configuration.checksPlans {
       outdatedPlans = services.outdatedPlans(
         objects, exported: plan.view, plan.viewOfClients, now: now.wall)
@@ -302,10 +310,14 @@ public struct Operator: Sendable {
     let networks = nodes.plan(
       plan, objects, changed: changed, services: services, outdated: facts.consenting,
       lostNodes: gateways.lostNodes(now: now.instant), now: now.instant)
+    report.refused = nodes.room.refused
+    // The next pass tells the ServiceExports.
+    if nodes.room.refusals != unfit { effects.append(.inform(.changed)) }
     report.probes = nodes.probes.endpoints
     report.addressUse = nodes.addressUse
     // The CRD of NodeTables came with the fields for further blocks, which an earlier CRD prunes.
     report.hasOutdatedNodes = nodes.hasOlderAgents || !objects.isServed(.nodeTables)
+    report.lacksPlugin = nodes.lacksPlugin
     let addresses = AddressWarnings(
       plan.addressUse + nodes.addressUse, cluster: configuration.cluster.cluster)
     events.update("addresses", addresses.statements(objects))
@@ -337,8 +349,10 @@ public struct Operator: Sendable {
     report.mayBeReplaced = mayBeReplaced(by: plan.members)
     report.unserved = nodes.rollout.unserved
     report.failures = gateways.failures.merging(nodes.failures) { gateway, _ in gateway }
+    // A plan from outdated objects may lack requests.
     report.isLagging =
-      !dataPath.isEmpty || !sliceRollout.lagging.isEmpty || gateways.isLagging(objects)
+      !objects.isCurrent || !dataPath.isEmpty || !sliceRollout.lagging.isEmpty
+      || gateways.isLagging(objects)
     report.recheckAfter = recheckDelay(now: now.instant)
     report.nextRenewal = gateways.nextRenewal
     gatewayHealth = gateways.health(now: now.instant)
@@ -380,15 +394,23 @@ public struct Operator: Sendable {
 
   /// Returns the slices whose changes wait for some of these requests.
   ///
-  /// No change waits for the imports of a cluster that floods the slice. A follower leaves the choice among exporters to
-  /// the leader, because it depends on each peer's own round trips and history.
+  /// No change waits for the imports of a cluster that floods the slice, or for a team's object. A follower leaves the choice
+  /// among exporters to the leader, because it depends on each peer's own round trips and history.
   private func unsettledSlices(_ actions: [ObjectDiffer.Action]) -> Set<String> {
     let isFollower = !leadership.isLeader && !leadership.holder.isEmpty
     let chosen = isFollower ? services.changedEndpointSlices(of: services.unsettledShared) : []
     return Set(
       actions.compactMap {
-        $0.isThrottled || chosen.contains($0.id) ? nil : services.namespaces[$0.id.key.namespace]
+        $0.isThrottled || chosen.contains($0.id) || isBlockedByTeam($0)
+          ? nil : services.namespaces[$0.id.key.namespace]
       })
+  }
+
+  /// Returns true if a request is refused for an existing object that the ClusterRole `edit` can write. A team may have taken
+  /// its name, or made it too large. `doctor` reports the refusal.
+  private func isBlockedByTeam(_ action: ObjectDiffer.Action) -> Bool {
+    refused.contains(action.id) && objects?[action.id] != nil
+      && [.services, .networkPolicies, services.configuration.exports].contains(action.id.type)
   }
 
   /// Returns true if this peer has not renewed its Lease, and another peer of the cluster can reach the API server.
@@ -423,6 +445,7 @@ public struct Operator: Sendable {
     if let delay = services.recheckAfter { delays.append(delay) }
     if let end = spreads.departures.deadline(after: now) { delays.append(end - now) }
     if let delay = firstTunnels.recheckAfter { delays.append(delay) }
+    if objects?.isCurrent == false { delays.append(Self.watchInterval) }
     if spreads.lacksRole { delays.append(SpreadPlanner.roleInterval) }
     if gateways.needsRecheck { delays.append(Self.gatewayInterval) }
     if intake.isWaiting, leadership.isLeader { delays.append(nextIntakeRetry - now) }

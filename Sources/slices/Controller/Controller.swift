@@ -383,8 +383,10 @@ public struct Controller: Sendable {
       writes += records.claimsWrites(view, registers, now: now.instant)
       schedule.request(at: records.nextDeadline)
       if let count = exports.nodes?.count,
-        let write = ClusterNodes(count: count, isOutdated: report.hasOutdatedNodes)
-          .write(for: cluster, in: registers)
+        let write = ClusterNodes(
+          count: count, isOutdated: report.hasOutdatedNodes, lacksPlugin: report.lacksPlugin
+        )
+        .write(for: cluster, in: registers)
       {
         writes.append(write)
       }

@@ -157,6 +157,8 @@ public struct ClusterPlan: Sendable {
 public struct DataPathReport: Hashable, Sendable {
   /// The slice addresses of planned endpoints that no node serves yet.
   public var unserved: [ServiceName: Set<IPAddress>] = [:]
+  /// The slice addresses of planned endpoints for which their node has no room. They are not published.
+  public var refused: [ServiceName: Set<IPAddress>] = [:]
   /// The addresses of other clusters that are not on their way to the access filters yet, as while no peer leads.
   public var unfiltered: Set<IPAddress> = []
   /// The platform's measurements, keyed by service, then by slice address. It passes `.changed` when that changes.
@@ -180,6 +182,8 @@ public struct DataPathReport: Hashable, Sendable {
   public var nextRenewal: WallTime?
   /// See `ClusterNodes.isOutdated`.
   public var hasOutdatedNodes = false
+  /// See `ClusterNodes.lacksPlugin`.
+  public var lacksPlugin = false
   /// How full the pools are that the platform allots itself.
   public var addressUse: [AddressUse] = []
 

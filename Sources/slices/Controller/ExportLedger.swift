@@ -18,6 +18,9 @@ struct ExportLedger: Sendable {
   /// After this time a healthy cluster is the better choice.
   static let overlapTime: Duration = .seconds(3)
 
+  /// The time until the next pass, if an address has become free at the end of a pass.
+  private static let retryDelay: Duration = .milliseconds(100)
+
   private struct Entry: Sendable {
     var slice: String
     var source: LocalService?
@@ -47,6 +50,9 @@ struct ExportLedger: Sendable {
   private var unplacedNodes: [String: Int] = [:]
   /// The number of endpoints without an address, keyed by service.
   private var unplaced: [ServiceName: Int] = [:]
+  private var shares = ExportShares()
+  /// The time at which the endpoints without an address try again.
+  private var retryAt = Instant.distantFuture
   private var entries: [ServiceName: Entry] = [:]
   private var withdrawals: [IPAddress: Withdrawal] = [:]
   /// The `inheritedEndpoints` of the last `update`.
@@ -58,6 +64,10 @@ struct ExportLedger: Sendable {
   /// The services whose registers have to be compared.
   private var uncompared = Changes<ServiceName>.all
   private var open = OpenWrites()
+  /// The aliases as of the last `writes`, keyed by slice.
+  private var aliases: [String: [ServiceAlias]] = [:]
+  /// See `DataPathReport.refused`.
+  private var unfit: [ServiceName: Set<IPAddress>] = [:]
   private var health = HealthLedger()
   private var successions = Successions()
   /// The time at which the next successors can end.
@@ -75,7 +85,7 @@ struct ExportLedger: Sendable {
   var succeededAddresses: Set<IPAddress> { successions.addresses }
 
   /// The time at which the next withdrawn endpoint stops being served.
-  var nextDeadline: Instant { withdrawals.values.map(\.end).reduce(caughtUp, min) }
+  var nextDeadline: Instant { withdrawals.values.map(\.end).reduce(min(caughtUp, retryAt), min) }
 
   /// The time at which old Pods have to be published as terminating, or the health of an endpoint changes.
   var nextPublication: Instant {
@@ -125,18 +135,24 @@ struct ExportLedger: Sendable {
     let examined = servicesToAdopt(local, observation)
     var moved = adoptAddresses(of: examined, services, local, view)
     var touched: Set<ServiceName> = []
-    if !local.compared.isEmpty {
-      let read = services.services.filter { local.compared.contains($0.service) }
-      touched = replaceExports(LocalServices(services: read), local.compared, view, now: now)
+    let read = services.services.filter { local.compared.contains($0.service) }
+    moved.formUnion(
+      shares.update(read, local.compared, view, cluster: cluster).filter {
+        !local.compared.contains($0)
+      })
+    if !local.compared.isEmpty || !unplaced.isEmpty || !unplacedNodes.isEmpty {
+      touched = replaceExports(read, local.compared, view, displaced: &moved, now: now)
     }
     // Addresses that have become free go to those that found none, to nodes first.
-    func hasRoom(_ slice: String?) -> Bool { slice.flatMap { allocators[$0]?.free } ?? 0 > 0 }
-    if let nodes, unplacedNodes.keys.contains(where: hasRoom) { allot(nodes, view) }
-    moved.formUnion(unplaced.keys.filter { hasRoom(entries[$0]?.slice) })
-    if !moved.isEmpty {
-      let known = LocalServices(services: moved.sorted().compactMap { entries[$0]?.source })
-      touched.formUnion(replaceExports(known, .only(moved), view, now: now))
-      uncompared.formUnion(.only(moved))
+    if let nodes, unplacedNodes.keys.contains(where: { allocators[$0]?.hasRoom(for: nil) == true })
+    {
+      allot(nodes, view)
+    }
+    moved.formUnion(unplaced.keys.filter(hasRoom))
+    while case let names = exchange(&moved, with: []), !names.isEmpty {
+      let known = names.sorted().compactMap { entries[$0]?.source ?? shares.refused[$0] }
+      touched.formUnion(replaceExports(known, .only(names), view, displaced: &moved, now: now))
+      uncompared.formUnion(.only(names))
     }
     if inherited != nil {
       touched.formUnion(examined)
@@ -160,21 +176,48 @@ struct ExportLedger: Sendable {
         }
       }
     }
+    retryAt = unplaced.keys.contains(where: hasRoom) ? now + Self.retryDelay : .distantFuture
     uncompared.formUnion(local.compared)
     return .only(touched)
+  }
+
+  private func hasRoom(for service: ServiceName) -> Bool {
+    entries[service].flatMap { allocators[$0.slice] }?.hasRoom(for: service.namespace) == true
+  }
+
+  /// Returns what has no address, apart from the compared services, keyed by slice.
+  private func waiting(besides compared: Changes<ServiceName>) -> [String: ServiceExportReconciler
+    .Waiting]
+  {
+    var out: [String: ServiceExportReconciler.Waiting] = [:]
+    for slice in allocators.keys {
+      var own = ServiceExportReconciler.Waiting()
+      own.nodes = unplacedNodes[slice] ?? 0
+      for namespace in shares.namespaces(in: slice) { own.endpoints[namespace] = 0 }
+      out[slice] = own
+    }
+    for (service, count) in unplaced where !compared.contains(service) {
+      out[entries[service]?.slice ?? ""]?.endpoints[service.namespace, default: 0] += count
+    }
+    return out
   }
 
   private mutating func allot(_ nodes: NodeAddresses.Present, _ view: ClustersetView) {
     unplacedNodes = NodeAddresses.allot(nodes, view, cluster: cluster, allocators: &allocators)
   }
 
+  /// - Parameter displaced: gains the other services that have lost addresses.
   /// - Returns: the services whose endpoints may have changed.
   private mutating func replaceExports(
-    _ services: LocalServices, _ compared: Changes<ServiceName>, _ view: ClustersetView,
-    now: Instant
+    _ read: [LocalService], _ compared: Changes<ServiceName>, _ view: ClustersetView,
+    displaced: inout Set<ServiceName>, now: Instant
   ) -> Set<ServiceName> {
+    let (admitted, refused) = shares.admit(read, compared, view)
+    let (services, waiting) = (LocalServices(services: admitted), waiting(besides: compared))
     let plan = ServiceExportReconciler.plan(
-      view, cluster: cluster, local: services, only: compared, allocators: &allocators)
+      view, cluster: cluster, local: services, only: compared, allocators: &allocators,
+      waiting: waiting)
+    displaced.formUnion(plan.displaced.filter { !compared.contains($0) })
     var touched = compared.elements(or: Set(entries.keys).union(refusals.keys))
     for service in touched {
       (refusals[service], unplaced[service]) = (nil, nil)
@@ -194,7 +237,9 @@ struct ExportLedger: Sendable {
         touched.insert(old.endpoint.service)
       }
     }
-    for refusal in plan.refusals { refusals[refusal.service, default: []].append(refusal) }
+    for refusal in refused + plan.refusals {
+      refusals[refusal.service, default: []].append(refusal)
+    }
     unplaced.merge(plan.unplaced) { $1 }
     let planned = Dictionary(grouping: plan.endpoints, by: \.service)
     let sources = Dictionary(services.services.map { ($0.service, $0) }) { $1 }
@@ -374,6 +419,7 @@ struct ExportLedger: Sendable {
     for (service, entry) in entries where slices.contains(entry.slice) {
       let isServed = entry.export.endpoints.contains {
         $0.ready && unserved[service]?.contains($0.address) != true
+          && unfit[service]?.contains($0.address) != true
       }
       if isServed, readyAddresses(of: service, in: view.slices[entry.slice]).isEmpty {
         out.insert(entry.slice)
@@ -391,6 +437,10 @@ struct ExportLedger: Sendable {
     let previous = exchange(&unserved, with: current)
     let shifted = Set(previous.keys).union(current.keys).filter { previous[$0] != current[$0] }
     uncompared.formUnion(.only(shifted))
+    let oldUnfit = exchange(&unfit, with: report.refused)
+    uncompared.formUnion(
+      .only(Set(oldUnfit.keys).union(unfit.keys).filter { oldUnfit[$0] != unfit[$0] }))
+    uncompared.formUnion(.only(servicesWithOtherAliases(view)))
     for (service, end) in overlapEnds where end <= now.instant {
       overlapEnds[service] = .distantFuture
       uncompared.formUnion(.only([service]))
@@ -411,10 +461,23 @@ struct ExportLedger: Sendable {
     return open.completing(writes, of: services, view, source)
   }
 
+  /// Returns the exported services that have gained or lost an alias, or wait for one that is free now.
+  private mutating func servicesWithOtherAliases(_ view: ClustersetView) -> Set<ServiceName> {
+    let current = view.slices.mapValues(\.aliases)
+    let old = exchange(&aliases, with: current)
+    guard old != current else { return [] }
+    let names = Set(
+      Set(old.values.joined()).symmetricDifference(current.values.joined()).map(\.name))
+    return Set(entries.filter { !names.isDisjoint(with: $0.value.export.aliases) }.keys)
+  }
+
   private mutating func publishable(_ entry: Entry, _ view: ClustersetView, now: Instant)
     -> ServiceExport
   {
     var export = entry.export
+    if let unfit = unfit[export.service] {
+      export.endpoints.removeAll { unfit.contains($0.address) }
+    }
     let end = overlapEnds.removeValue(forKey: export.service) ?? now + Self.overlapTime
     guard let unserved = unserved[export.service] else { return export }
     let offered = readyAddresses(of: export.service, in: view.slices[entry.slice])

@@ -26,6 +26,7 @@ struct PlanRules<Source: RegisterSource> {
       }
       checkGateway(member, path)
       checkAccess(member)
+      checkPlugin(member, path)
     }
     for other in rivals.sorted() where other != manifest.name {
       check(against: CurrentSlice(other, in: source))
@@ -121,6 +122,16 @@ struct PlanRules<Source: RegisterSource> {
         )
       }
     }
+  }
+
+  /// A cluster that has lost the plugin as a member reports that itself, and blocks no other change of the slice.
+  private func checkPlugin(_ member: SliceMember, _ path: String) {
+    let hadPlugin =
+      current.members[member.cluster] != nil && current.network?.section?.overlay == .pod
+    guard manifest.network.overlay == .pod, !hadPlugin,
+      ClusterNodes(of: member.cluster, in: source).lacksPlugin
+    else { return }
+    errors.add(path, "\(member.cluster) \(ClusterNodes.pluginAdvice)")
   }
 
   private func checkProfile() {

@@ -42,24 +42,37 @@ public struct NodeComposer: Sendable {
     var diversions: [NodeDiversion]
     var slice: String
     var most: Int
-    /// The first rank that is left out.
-    var end: Rank?
+    var leftOut: Set<Rank>
   }
 
   /// Diversions that only count or note clients are the first to be left out, and exclusive ones the last.
-  private struct Rank: Comparable, Sendable {
+  private struct Rank: Hashable, Comparable, Sendable {
     var level: Int
     var address: IPEndpoint
+    var transport: String
+    var namespace: String
 
     init(_ diversion: NodeDiversion) {
       level =
         diversion.isExclusive
         ? 0 : diversion.isEssential ? 1 : diversion.onlyCounts ? 4 : diversion.isIdle ? 3 : 2
-      address = diversion.clusterIP
+      (address, transport) = (diversion.clusterIP, diversion.transport.rawValue)
+      namespace = diversion.service?.namespace ?? ""
+    }
+
+    /// Returns those that exceed their namespace's share. Diversions that change where calls go get room before the others.
+    static func surplus(of all: [Rank]) -> Set<Rank> {
+      var (room, out) = (NodeDiversion.limit, Set<Rank>())
+      for group in [all.filter { $0.level < 3 }.sorted(), all.filter { $0.level >= 3 }.sorted()] {
+        let surplus = FairShare.surplus(of: group.map { ($0.namespace, 1) }, in: room)
+        out.formUnion(surplus.map { group[$0] })
+        room -= group.count - surplus.count
+      }
+      return out
     }
 
     static func < (a: Self, b: Self) -> Bool {
-      (a.level, a.address) < (b.level, b.address)
+      (a.level, a.address, a.transport) < (b.level, b.address, b.transport)
     }
   }
 
@@ -297,16 +310,16 @@ public struct NodeComposer: Sendable {
     let (count, slice) = (lists.reduce(0) { $0 + $1.1.count }, out.part.name)
     let placing = lists.reduce(0) { $0 + $1.1.count { !$0.onlyCounts } }
     let most = NodeDiversion.listLength(count: placing, room: Self.diversionRoom)
-    let end =
-      count <= NodeDiversion.limit
-      ? nil : lists.flatMap { $1.map(Rank.init) }.sorted()[NodeDiversion.limit]
+    let surplus =
+      count <= NodeDiversion.limit ? [] : Rank.surplus(of: lists.flatMap { $1.map(Rank.init) })
     out.part.diversions = []
     for (shard, list) in lists {
-      let input = Diverted(diversions: list, slice: slice, most: most, end: end)
+      let leftOut = surplus.isEmpty ? [] : surplus.intersection(list.map(Rank.init))
+      let input = Diverted(diversions: list, slice: slice, most: most, leftOut: leftOut)
       let name = TableShard.name(shard, of: slice)
       let (samples, text) = diversions.output(for: name, input) { [checksConsent, network] in
         let samples = list.filter { diversion in
-          end.map { Rank(diversion) < $0 } != false
+          !leftOut.contains(Rank(diversion))
             && (!checksConsent || DiversionConsent.allows(diversion, in: slice, objects))
         }.map { $0.sample(most, for: network ?? "") }
         return (samples, Array(samples.map(\.json.bytes).joined(separator: [UInt8(ascii: ",")])))

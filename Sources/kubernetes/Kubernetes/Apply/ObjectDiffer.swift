@@ -47,9 +47,8 @@ public enum ObjectDiffer {
   public static func actions(
     _ desired: [DesiredObject], observed: some ObjectSource, made: [ObjectID], mayDelete: Bool
   ) -> [Action] {
-    // What the store does not hold for lack of room may be there as wanted: leave it.
-    var actions = desired.filter { observed.isComplete($0.id.type) || observed[$0.id] != nil }
-      .flatMap { self.actions($0, observed) }
+    // An object that the store lacks may exist as wanted.
+    var actions = desired.filter { observed.isKnown($0.id) }.flatMap { self.actions($0, observed) }
     guard mayDelete else { return actions }
     let wanted = Set(desired.map(\.id))
     for id in made where !wanted.contains(id) {

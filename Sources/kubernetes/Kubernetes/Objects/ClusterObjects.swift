@@ -2,8 +2,24 @@
 public protocol ObjectSource {
   subscript(id: ObjectID) -> KubernetesObject? { get }
   func isServed(_ type: ResourceType) -> Bool
-  /// Whether absence of an object of this type means that it does not exist.
+  /// False if the type is not watched, or its store is truncated. Single namespaces can still have `gaps`.
   func isComplete(_ type: ResourceType) -> Bool
+  /// The objects of a namespace that exist and are not stored. An empty name stands for any number of objects.
+  func gaps(in namespace: String) -> Set<ObjectID>
+}
+
+extension ObjectSource {
+  /// Returns true if a namespace has lost no object of a type for want of room.
+  public func isComplete(_ type: ResourceType, in namespace: String) -> Bool {
+    isComplete(type)
+      && !gaps(in: namespace).contains(ObjectID(type, ObjectKey(namespace: namespace, name: "")))
+  }
+
+  /// Returns true if the object is stored, or does not exist.
+  public func isKnown(_ id: ObjectID) -> Bool {
+    (isComplete(id.type, in: id.key.namespace) && !gaps(in: id.key.namespace).contains(id))
+      || self[id] != nil
+  }
 }
 
 /// The watched objects of this cluster's API server, by type.
@@ -36,6 +52,25 @@ public struct ClusterObjects: ObjectSource, Sendable {
   public func isComplete(_ type: ResourceType) -> Bool {
     stores[type].map { !$0.isTruncated } ?? false
   }
+
+  public func gaps(in namespace: String) -> Set<ObjectID> {
+    var out: Set<ObjectID> = []
+    for (type, store) in stores where !store.overflowed.isEmpty || !store.unreadable.isEmpty {
+      var names = store.unreadable[namespace].map { Array($0.keys) } ?? []
+      if store.overflowed.contains(namespace) { names.append("") }
+      out.formUnion(names.map { ObjectID(type, ObjectKey(namespace: namespace, name: $0)) })
+    }
+    return out
+  }
+
+  /// The gaps of each namespace that has any.
+  public var gaps: [String: Set<ObjectID>] {
+    let namespaces = Set(stores.values.flatMap { Array($0.overflowed) + $0.unreadable.keys })
+    return Dictionary(uniqueKeysWithValues: namespaces.map { ($0, gaps(in: $0)) })
+  }
+
+  /// False while a watch fails.
+  public var isCurrent: Bool { stores.values.allSatisfy { $0.failure == nil } }
 
   /// Puts an object in as a watch would, for planning ahead of the watch and for tests.
   public mutating func put(_ object: KubernetesObject, _ type: ResourceType) {

@@ -10,12 +10,10 @@ public struct KubernetesObject: Hashable, Sendable {
     self.json = json
   }
 
-  /// An item of a list, in which servers leave out kind and version of the types that they are built
-  /// with.
-  init?(item json: JSON, of type: ResourceType) {
-    self.init(json)
-    if self.json["kind"] == nil { self.json["kind"] = .string(type.kind) }
-    if self.json["apiVersion"] == nil { self.json["apiVersion"] = .string(type.apiVersion) }
+  /// Adds the kind and version, which a server leaves out in the lists of its built-in types.
+  mutating func complete(as type: ResourceType) {
+    if json["kind"] == nil { json["kind"] = .string(type.kind) }
+    if json["apiVersion"] == nil { json["apiVersion"] = .string(type.apiVersion) }
   }
 
   /// One that is to be made.

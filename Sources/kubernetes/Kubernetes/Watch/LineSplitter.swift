@@ -7,8 +7,8 @@ public struct LineSplitter: Sendable {
   private var partial: [UInt8] = []
   public let limit: Int
 
-  /// One event holds one object.
-  public static let lineLimit = JSONLimits.object.bytes
+  /// An event holds one object, which may be too large to parse. Any object that fits a page fits a line.
+  public static let lineLimit = JSONLimits.page.bytes
 
   public struct Overflow: Error, Hashable, Sendable {
     public var limit: Int

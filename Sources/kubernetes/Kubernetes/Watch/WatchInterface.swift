@@ -1,3 +1,5 @@
+public import Base
+
 /// The objects that a watch follows, and the watch's limits.
 public struct WatchConfiguration: Hashable, Sendable {
   public var type: ResourceType
@@ -16,6 +18,9 @@ public struct WatchConfiguration: Hashable, Sendable {
   public var keeps: [[String]] = []
   /// EndpointSlices without this label are kept as `K8s.EndpointSlice.condensed`, unless `keeps` is empty.
   public var condensesEndpointsWithout: String?
+  /// The peers' namespace. Objects of other namespaces lose the label `ObjectNames.importNamespace`, with which a team could
+  /// add them to another namespace's service.
+  public var home = ""
   /// Objects a page.
   public var pageSize = 500
   /// How long the server is asked to keep a watch open; drawn from the range, so that the watches of
@@ -38,11 +43,27 @@ public struct WatchConfiguration: Hashable, Sendable {
 
   /// Returns what the watch keeps of an object.
   public func reduce(_ object: KubernetesObject) -> KubernetesObject {
+    var object = object
+    if object.metadata.at("labels", ObjectNames.importNamespace) != nil, object.namespace != home {
+      object.json["metadata"]?["labels"]?[ObjectNames.importNamespace] = nil
+    }
     guard !keeps.isEmpty else { return object }
     let kept = object.keeping(keeps)
     guard let label = condensesEndpointsWithout, object.labels[label] == nil else { return kept }
     return K8s.EndpointSlice(kept).condensed
   }
+}
+
+/// The reason why a watch does not follow its objects.
+public struct WatchFailure: Hashable, Sendable {
+  /// The time of the first failure since the watch last made progress.
+  public var since: Instant
+  public var reason: String
+
+  /// A restart of an API server takes less time.
+  public static let patience: Duration = .seconds(15)
+
+  public init(since: Instant, reason: String) { (self.since, self.reason) = (since, reason) }
 }
 
 /// A response that has arrived whole.
@@ -104,6 +125,8 @@ extension WatchMachine {
     case ended(Call, TransportFailure?)
     /// At or after `nextDeadline`.
     case tick
+    /// Gives up objects of a namespace, to stay within a `WatchBudget`.
+    case shed(WatchBudget.Excess)
   }
 
   public enum Effect: Hashable, Sendable {
@@ -135,6 +158,8 @@ public enum WatchEvent: Hashable, Sendable {
   case malformed(String)
   /// The type is not served.
   case notServed
-  /// Objects did not fit.
-  case truncated
+  /// Objects of a namespace did not fit.
+  case overflowed(String)
+  /// An object is set aside, for this reason.
+  case unreadable(ObjectKey, String)
 }

@@ -15,6 +15,7 @@ public import Base
 ///   for the present version. If that is lower, all is listed again. So it is if the server was away, because its
 ///   versions may have caught up since.
 /// - A store that lacks objects, because they did not fit, is listed again whenever its watch ends.
+/// - An object that cannot be read is set aside, and the watch goes on.
 ///
 /// Source: "Efficient detection of changes" and "Unavailable resource versions" in the Kubernetes API concepts.
 public struct WatchMachine: Sendable {
@@ -36,8 +37,10 @@ public struct WatchMachine: Sendable {
   private var lines = LineSplitter()
   /// Set once a list's token has expired: then pages are too slow for the server's memory.
   private var listsWhole = false
-  /// Objects a page; halved whenever a page is too large.
-  private var pageSize: Int
+  private var pageSize: PageSize
+  /// The token of the page that was last asked for.
+  private var token = ""
+  private var failingSince: Instant?
 
   private enum Phase: Hashable, Sendable {
     case stopped
@@ -56,7 +59,7 @@ public struct WatchMachine: Sendable {
 
   public init(_ configuration: WatchConfiguration, seed: UInt64) {
     self.configuration = configuration
-    pageSize = configuration.pageSize
+    pageSize = PageSize(configuration.pageSize)
     store = ObjectStore(limits: configuration.limits)
     rng = SeededGenerator(seed: seed)
   }
@@ -84,7 +87,7 @@ public struct WatchMachine: Sendable {
       answered(response, now: now, effects: &effects)
     case .opened(let call):
       guard call == self.call, case .opening = phase else { return }
-      isConnected = true
+      (isConnected, store.failure) = (true, nil)
       phase = .watching(since: now, deadline: now + configuration.idleTimeout)
       effects.append(.event(.watching))
     case .received(let call, let bytes):
@@ -97,7 +100,33 @@ public struct WatchMachine: Sendable {
     case .tick:
       guard now >= nextDeadline else { return }
       expire(now: now, effects: &effects)
+    case .shed(let excess):
+      if !store.overflowed.contains(excess.namespace) {
+        effects.append(.event(.overflowed(excess.namespace)))
+      }
+      effects.append(
+        .changed(store.shed(.init(bytes: excess.bytes), of: excess.namespace).sorted()))
     }
+  }
+
+  /// Reports a failure. The store may be outdated until the next watch opens.
+  private mutating func fail(
+    _ event: WatchEvent, _ reason: String, now: Instant, effects: inout [Effect]
+  ) {
+    if case .watching(let since, _) = phase, now - since >= Self.settledAfter { succeed() }
+    let since = failingSince ?? now
+    (failingSince, store.failure) = (since, WatchFailure(since: since, reason: reason))
+    effects.append(.event(event))
+  }
+
+  private mutating func malformed(_ reason: String, now: Instant, effects: inout [Effect]) {
+    fail(.malformed(reason), "malformed response: \(reason)", now: now, effects: &effects)
+    wait(then: .list, now: now)
+  }
+
+  private mutating func succeed() {
+    backoff.succeed()
+    failingSince = nil
   }
 
   // MARK: Requests
@@ -126,12 +155,13 @@ public struct WatchMachine: Sendable {
 
   private mutating func nextPage(token: String, now: Instant, effects: inout [Effect]) {
     phase = .listing(deadline: now + configuration.listTimeout)
-    let limit = listsWhole ? 0 : pageSize
+    self.token = token
+    let limit = listsWhole ? 0 : pageSize.count
     begin(listRequest(limit: limit, token: token), isStream: false, &effects)
   }
 
   private mutating func check(now: Instant, effects: inout [Effect]) {
-    guard !store.isTruncated else { return list(now: now, effects: &effects) }
+    guard store.overflowed.isEmpty else { return list(now: now, effects: &effects) }
     phase = .checking(deadline: now + configuration.openTimeout)
     begin(listRequest(limit: 1, token: ""), isStream: false, &effects)
   }
@@ -171,7 +201,7 @@ public struct WatchMachine: Sendable {
       let next: Next = if case .opening = phase { .watch } else { .list }
       cancel(&effects)
       isConnected = false
-      effects.append(.event(.failed(.timedOut)))
+      fail(.failed(.timedOut), "\(TransportFailure.timedOut)", now: now, effects: &effects)
       wait(then: next, now: now)
     case .watching(let since, _):
       cancel(&effects)
@@ -199,10 +229,8 @@ public struct WatchMachine: Sendable {
 
   private mutating func checked(_ response: APIResponse, now: Instant, effects: inout [Effect]) {
     isConnected = true
-    let page = try? JSON(parsing: response.body, limits: .page)
-    guard let present = page?.at("metadata", "resourceVersion")?.string else {
-      effects.append(.event(.malformed("no list")))
-      return wait(then: .list, now: now)
+    guard let present = ObjectPage(response.body)?.version, !present.isEmpty else {
+      return malformed("no list", now: now, effects: &effects)
     }
     guard !isBehind(present) else { return wentBack(now: now, effects: &effects) }
     watch(now: now, effects: &effects)
@@ -221,36 +249,29 @@ public struct WatchMachine: Sendable {
 
   private mutating func take(page response: APIResponse, now: Instant, effects: inout [Effect]) {
     isConnected = true
-    let page: JSON
-    do throws(JSONError) {
-      page = try JSON(parsing: response.body, limits: .page)
-    } catch {
-      effects.append(.event(.malformed("\(error)")))
-      return wait(then: .list, now: now)
+    guard let page = ObjectPage(response.body), !page.version.isEmpty else {
+      return malformed("no list", now: now, effects: &effects)
     }
-    guard let version = page.at("metadata", "resourceVersion")?.string, !version.isEmpty,
-      let items = page["items"]?.array ?? (page["items"] == .null ? [] : nil)
-    else {
-      effects.append(.event(.malformed("no list")))
-      return wait(then: .list, now: now)
-    }
-    let size = response.body.count / max(1, items.count)
+    pageSize.record(bytes: response.body.count)
     var changed: Set<ObjectKey> = []
-    let (type, wasTruncated) = (configuration.type, store.isTruncated)
-    for case let object? in items.map({ KubernetesObject(item: $0, of: type) }) {
-      listed.insert(object.key)
-      if put(object, bytes: size, &effects) { changed.insert(object.key) }
+    defer { if !changed.isEmpty { effects.append(.changed(changed.sorted())) } }
+    let overflowed = store.overflowed
+    for item in page.items {
+      guard let item else {
+        return malformed("an object without a name", now: now, effects: &effects)
+      }
+      listed.insert(item.key)
+      put(item, &changed, &effects)
     }
-    let token = page.at("metadata", "continue")?.string ?? ""
-    store.isHalfListed = !token.isEmpty
-    if token.isEmpty {
-      let isComplete = listed.allSatisfy { store[$0] != nil }
-      changed.formUnion(store.keepOnly(listed, isComplete: isComplete))
+    store.isHalfListed = !page.token.isEmpty
+    if page.token.isEmpty { changed.formUnion(store.keepOnly(listed)) }
+    if !changed.isEmpty { effects.append(.changed(exchange(&changed, with: []).sorted())) }
+    guard page.token.isEmpty else {
+      return nextPage(token: page.token, now: now, effects: &effects)
     }
-    if !changed.isEmpty { effects.append(.changed(changed.sorted())) }
-    guard token.isEmpty else { return nextPage(token: token, now: now, effects: &effects) }
-    self.version = version
-    finishList(isWholeAgain: wasTruncated && !store.isTruncated, now: now, effects: &effects)
+    version = page.version
+    finishList(
+      isWholeAgain: !overflowed.isSubset(of: store.overflowed), now: now, effects: &effects)
   }
 
   private mutating func finishList(isWholeAgain: Bool, now: Instant, effects: inout [Effect]) {
@@ -266,14 +287,24 @@ public struct WatchMachine: Sendable {
   }
 
   private mutating func put(
-    _ object: KubernetesObject, bytes: Int, _ effects: inout [Effect]
-  ) -> Bool {
-    let wasTruncated = store.isTruncated
-    let kept = configuration.reduce(object)
-    let size = configuration.keeps.isEmpty ? bytes : kept.json.bytes.count
-    let isChanged = store.put(kept, bytes: size)
-    if store.isTruncated, !wasTruncated { effects.append(.event(.truncated)) }
-    return isChanged
+    _ item: ReceivedObject, _ changed: inout Set<ObjectKey>, _ effects: inout [Effect]
+  ) {
+    let (key, before) = (item.key, store.overflowed)
+    switch item {
+    case .readable(var object):
+      object.complete(as: configuration.type)
+      let kept = configuration.reduce(object).trimmed()
+      let size = kept.json.heapBytes
+      changed.formUnion(store.makeRoom(for: key, bytes: size))
+      if store.put(kept, bytes: size) { changed.insert(key) }
+    case .unreadable(_, _, let reason):
+      guard store.setAside(key, because: reason) else { break }
+      changed.insert(key)
+      if !before.contains(key.namespace) { effects.append(.event(.unreadable(key, reason))) }
+    }
+    guard store.overflowed.count > before.count else { return }
+    changed.insert(key)
+    effects += store.overflowed.subtracting(before).sorted().map { .event(.overflowed($0)) }
   }
 
   private mutating func refused(
@@ -286,7 +317,7 @@ public struct WatchMachine: Sendable {
     if isMissing || (failure.isForbidden && configuration.mayBeForbidden) {
       return notServed(now: now, effects: &effects)
     }
-    effects.append(.event(.refused(failure)))
+    fail(.refused(failure), "\(failure)", now: now, effects: &effects)
     // A collection that vanished has to be listed when it is back.
     wait(
       then: failure.isNotFound ? .list : asked, retryAfter: failure.retryAfterSeconds, now: now)
@@ -299,7 +330,8 @@ public struct WatchMachine: Sendable {
   }
 
   private mutating func notServed(now: Instant, effects: inout [Effect]) {
-    let gone = store.keepOnly([], isComplete: true)
+    (failingSince, store.failure) = (nil, nil)
+    let gone = store.keepOnly([])
     if !gone.isEmpty { effects.append(.changed(gone)) }
     if isServed { effects.append(.event(.notServed)) }
     isServed = false
@@ -316,15 +348,18 @@ public struct WatchMachine: Sendable {
   private mutating func ended(
     _ failure: TransportFailure?, now: Instant, effects: inout [Effect]
   ) {
+    if case .listing = phase, failure == .tooLarge, !listsWhole, pageSize.shrink() {
+      return nextPage(token: token, now: now, effects: &effects)
+    }
     if let failure {
-      effects.append(.event(.failed(failure)))
+      fail(.failed(failure), "\(failure)", now: now, effects: &effects)
       isConnected = false
     }
     switch phase {
     case .stopped, .waiting: break
     case .listing:
       // What does not fit one answer never will.
-      if failure == .tooLarge, !exchange(&listsWhole, with: false) { pageSize = (pageSize + 1) / 2 }
+      if failure == .tooLarge { listsWhole = false }
       wait(then: .list, now: now)
     case .checking: wait(then: .list, now: now)
     case .opening: wait(then: .watch, now: now)
@@ -332,7 +367,6 @@ public struct WatchMachine: Sendable {
       if failure == nil {
         resume(since: since, now: now, effects: &effects)
       } else {
-        if now - since >= Self.settledAfter { backoff.succeed() }
         wait(then: .watch, now: now)
       }
     }
@@ -341,7 +375,7 @@ public struct WatchMachine: Sendable {
   /// Opens the next watch: at once after one that lasted, else after a wait.
   private mutating func resume(since: Instant, now: Instant, effects: inout [Effect]) {
     if now - since >= Self.settledAfter {
-      backoff.succeed()
+      succeed()
       check(now: now, effects: &effects)
     } else {
       wait(then: .watch, now: now)
@@ -355,30 +389,36 @@ public struct WatchMachine: Sendable {
     defer { if !changed.isEmpty { effects.append(.changed(changed.sorted())) } }
     do {
       for line in try lines.split(bytes) {
-        let event = try JSON(parsing: line)
-        guard take(event, bytes: line.count, &changed, now: now, effects: &effects) else { return }
+        guard try take(JSONSpan(line[...]), &changed, now: now, effects: &effects) else { return }
       }
     } catch {
       // What the server meant is not known: read everything again.
       cancel(&effects)
-      effects.append(.event(.malformed("\(error)")))
-      wait(then: .list, now: now)
+      malformed("\(error)", now: now, effects: &effects)
     }
   }
 
   /// - Returns: `false` when the watch is over.
   private mutating func take(
-    _ event: JSON, bytes: Int, _ changed: inout Set<ObjectKey>, now: Instant,
-    effects: inout [Effect]
-  ) -> Bool {
+    _ line: JSONSpan, _ changed: inout Set<ObjectKey>, now: Instant, effects: inout [Effect]
+  ) throws(JSONError) -> Bool {
+    let event = line.members(["type", "object"])
     let kind = event["type"]?.string
-    let payload = event["object"] ?? .null
-    if kind == "ERROR" {
-      cancel(&effects)
-      failedEvent(payload, now: now, effects: &effects)
-      return false
+    let item = kind == "ERROR" ? nil : event["object"].flatMap(ReceivedObject.init)
+    let version: String
+    switch item {
+    case .readable(let object): version = object.resourceVersion
+    case .unreadable(_, let known, _): version = known
+    case nil:
+      let payload = try line.parse()["object"] ?? .null
+      if kind == "ERROR" {
+        cancel(&effects)
+        failedEvent(payload, now: now, effects: &effects)
+        return false
+      }
+      version = payload.at("metadata", "resourceVersion")?.string ?? ""
     }
-    guard let version = payload.at("metadata", "resourceVersion")?.string, !version.isEmpty else {
+    guard !version.isEmpty else {
       effects.append(.event(.malformed("an event without a version")))
       return true
     }
@@ -390,17 +430,18 @@ public struct WatchMachine: Sendable {
     switch kind {
     case "BOOKMARK": break
     case "ADDED", "MODIFIED":
-      guard let object = KubernetesObject(payload) else { return true }
-      if put(object, bytes: bytes, &effects) { changed.insert(object.key) }
+      guard let item else { return true }
+      put(item, &changed, &effects)
     case "DELETED":
-      guard let object = KubernetesObject(payload) else { return true }
-      if store.remove(object.key) != nil { changed.insert(object.key) }
+      guard let key = item?.key else { return true }
+      if store.lists(key) { changed.insert(key) }
+      store.remove(key)
     default:
       effects.append(.event(.malformed("an event of an unknown type")))
       return true
     }
     self.version = version
-    backoff.succeed()
+    succeed()
     return true
   }
 
@@ -414,7 +455,7 @@ public struct WatchMachine: Sendable {
     } else if failure.isVersionTooLarge {
       wentBack(now: now, effects: &effects)
     } else {
-      effects.append(.event(.refused(failure)))
+      fail(.refused(failure), "\(failure)", now: now, effects: &effects)
       wait(then: .watch, retryAfter: failure.retryAfterSeconds, now: now)
     }
   }

@@ -71,7 +71,11 @@ struct GatewayImports: Sendable {
   mutating func update(
     _ wanted: [GatewayImport], written: [UInt16: GatewayImport], now: Instant
   ) -> Bool {
-    var unplaced = Dictionary(wanted.map { ($0.key, $0) }) { $1 }
+    let range = GatewayImportPorts.range
+    let surplus = Self.surplus(of: wanted, written: written)
+    var unplaced = Dictionary(wanted.filter { !surplus.contains($0.key) }.map { ($0.key, $0) }) {
+      $1
+    }
     var next: [UInt16: GatewayImport] = [:]
     var nextEnds: [UInt16: Instant] = [:]
     for (number, old) in written.sorted(by: { $0.key < $1.key }) {
@@ -87,9 +91,8 @@ struct GatewayImports: Sendable {
     for (number, old) in ports where written[number] == nil {
       next[number] = unplaced.removeValue(forKey: old.key)
     }
-    let range = GatewayImportPorts.range
     var taken = Set(next.keys).union(written.keys)
-    leftOut = []
+    leftOut = surplus.sorted()
     for item in unplaced.values.sorted(by: { $0.key < $1.key }) {
       guard taken.count < range.count else {
         leftOut.append(item.key)
@@ -103,6 +106,19 @@ struct GatewayImports: Sendable {
     }
     ends = nextEnds
     return exchange(&ports, with: next) != next
+  }
+
+  /// Returns the imports that exceed their namespace's share of the ports. Within a namespace, written ones stay.
+  private static func surplus(of wanted: [GatewayImport], written: [UInt16: GatewayImport]) -> Set<
+    GatewayImport.Key
+  > {
+    guard wanted.count > GatewayImportPorts.range.count else { return [] }
+    let present = Set(written.values.map(\.key))
+    let keys = wanted.map(\.key).sorted()
+    let ranked = keys.filter(present.contains) + keys.filter { !present.contains($0) }
+    let surplus = FairShare.surplus(
+      of: ranked.map { ($0.service.namespace, 1) }, in: GatewayImportPorts.range.count)
+    return Set(surplus.map { ranked[$0] })
   }
 
   /// Returns the imports of a slice in a NodeNetwork.

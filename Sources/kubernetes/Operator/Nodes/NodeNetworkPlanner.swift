@@ -47,6 +47,7 @@ public struct NodeNetworkPlanner: Sendable {
   private(set) var removals: Set<ObjectID> = []
 
   private(set) var probes = ProbeReports()
+  private(set) var room = NodeRoom()
 
   private var path: any PathPlanner
   private var layout: ClusterLayout
@@ -81,6 +82,8 @@ public struct NodeNetworkPlanner: Sendable {
 
   /// True if a node agent is of an earlier release.
   var hasOlderAgents: Bool { !layout.pods.olderAgents.isEmpty }
+  /// True if a node agent may not install the CNI plugin.
+  var lacksPlugin: Bool { !layout.pods.agentsWithoutPlugin.isEmpty }
   var hasKubeProxy: Bool { written.hasKubeProxy }
   var translation: ClusterIPTranslation? { written.translation }
   var allAgentsReport: Bool { written.allAgentsReport }
@@ -145,12 +148,15 @@ public struct NodeNetworkPlanner: Sendable {
       return []
     }
     let changed = exchange(&isStale, with: false) ? .all : changed
-    if changed == .all { (actions, counts, removals) = ([:], [:], []) }
+    if changed == .all { (actions, counts, removals, room) = ([:], [:], [], NodeRoom()) }
     let isViewChanged = changed == .all || plan.observation.hasSliceChanges
     layout.agePods(now: now)
     let found = layout.update(
       plan.view, isViewChanged: isViewChanged, objects, changed: changed,
       namespaces: services.namespaces)
+    for slice in layout.slices where lacksPlugin && path.overlay(of: slice) == .pod {
+      failures[slice.name] = "this cluster \(ClusterNodes.pluginAdvice)"
+    }
     let isOutdatedChanged = exchange(&self.outdated, with: outdated) != outdated
     let hasSliceChanges = isViewChanged || found.isCommon || isOutdatedChanged
     var touched = Changes.only(found.nodes)
@@ -262,6 +268,31 @@ public struct NodeNetworkPlanner: Sendable {
 
   private mutating func planPlace(_ place: String, _ pass: NodePass) {
     let id = ObjectID(.nodeNetworks, ObjectKey(name: place))
+    room.forget(place)
+    var (spec, json): (NodeNetworkSpec?, JSON?)
+    repeat {
+      spec = self.spec(of: place, pass)
+      json = spec?.json
+    } while spec.map({
+      room.shrink(
+        $0, size: json?.bytes.count ?? 0, at: place, withdrawn: pass.plan.withdrawnEndpoints)
+    }) == true
+    let desired = json.map {
+      DesiredObject(.nodeNetworks, id.key, ["spec": $0], owner: path.owner(of: id.key))
+    }
+    let found = ObjectDiffer.actions(
+      desired.map { [$0] } ?? [], observed: pass.objects, made: [id], mayDelete: true)
+    actions[place] = found.isEmpty ? nil : found
+    removals.remove(id)
+    if let spec, spec.table != .shared, !found.isEmpty,
+      EndpointRemoval.isBetween(written.parts[place] ?? [], and: spec.slices)
+    {
+      removals.insert(id)
+    }
+  }
+
+  /// Returns `nil` if the place is gone.
+  private mutating func spec(of place: String, _ pass: NodePass) -> NodeNetworkSpec? {
     counts[place] = nil
     let hasDestinations = path.begin(place, pass)
     if hasDestinations { access.compileDestinations(pass.plan, cluster: layout.cluster) }
@@ -276,23 +307,13 @@ public struct NodeNetworkPlanner: Sendable {
         underlay: underlay, slices: withOutdatedParts(parts, at: place, underlay, pods))
     }
     path.complete(&spec, at: place)
-    if spec?.gateway == nil, let status = pass.objects[id].map(NodeAcknowledgement.init),
+    let object = pass.objects[ObjectID(.nodeNetworks, ObjectKey(name: place))]
+    if spec?.gateway == nil, let status = object.map(NodeAcknowledgement.init),
       status.translation != nil
     {
       spec?.confirmedAddresses = status.reusedAddresses
     }
-    let desired = spec.map {
-      DesiredObject(.nodeNetworks, id.key, ["spec": $0.json], owner: path.owner(of: id.key))
-    }
-    let found = ObjectDiffer.actions(
-      desired.map { [$0] } ?? [], observed: pass.objects, made: [id], mayDelete: true)
-    actions[place] = found.isEmpty ? nil : found
-    removals.remove(id)
-    if let spec, spec.table != .shared, !found.isEmpty,
-      EndpointRemoval.isBetween(written.parts[place] ?? [], and: spec.slices)
-    {
-      removals.insert(id)
-    }
+    return spec
   }
 
   private func withOutdatedParts(
@@ -349,6 +370,7 @@ public struct NodeNetworkPlanner: Sendable {
       part.waiting = named.waiting.sorted().map { "\($0)" }
     }
     let here = path.endpoints(of: slice.name, at: place, in: placement)
+      .filter { [room] in room.hasRoom(for: $0.endpoint.address, at: place) }
     part.endpoints = here.map { [overlay = part.overlay] in
       SlicePart.Endpoint($0, overlay, source: named.sources[$0.endpoint.address])
     }

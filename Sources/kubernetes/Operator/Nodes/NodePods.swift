@@ -15,6 +15,8 @@ struct NodePods: Sendable {
     var namingService: String?
     /// `nil` unless the Pod is a node agent.
     var agent: Agent?
+    /// True for a node agent that cannot install the CNI plugin.
+    var lacksPlugin = false
     var account = ""
     /// In milliseconds since 1970.
     var createdAt: UInt64 = 0
@@ -39,7 +41,7 @@ struct NodePods: Sendable {
     ["status", "phase"], ["status", "podIP"], ["status", "podIPs"], ["spec", "hostname"],
     ["spec", "subdomain"], ["metadata", "labels", ObjectNames.program],
     ["metadata", "labels", ObjectNames.readsTables], ["spec", "serviceAccountName"],
-    ["metadata", "creationTimestamp"],
+    ["metadata", "creationTimestamp"], ["metadata", "labels", ObjectNames.cniPlugin],
   ]
 
   /// The namespace in which gateways run.
@@ -49,6 +51,7 @@ struct NodePods: Sendable {
   /// The Pods that are gateways.
   private(set) var gateways: [ObjectKey: Pod] = [:]
   private(set) var olderAgents: Set<ObjectKey> = []
+  private(set) var agentsWithoutPlugin: Set<ObjectKey> = []
   private(set) var inHostNetwork: [ObjectKey: Pod] = [:]
   /// The Pod of each address. Pods in a node's network are left out.
   private var places: [IPAddress: ObjectKey] = [:]
@@ -122,6 +125,11 @@ struct NodePods: Sendable {
     }
     inHostNetwork[key] = new?.usesHostNetwork == true ? new : nil
     if new?.agent == .older { olderAgents.insert(key) } else { olderAgents.remove(key) }
+    if new?.lacksPlugin == true {
+      agentsWithoutPlugin.insert(key)
+    } else {
+      agentsWithoutPlugin.remove(key)
+    }
     gateways[key] = new?.gateway == nil ? nil : new
     return Set([old?.node, new?.node].compactMap { $0 })
   }
@@ -133,6 +141,7 @@ struct NodePods: Sendable {
       node: node, addresses: object.addresses, usesHostNetwork: object.usesHostNetwork,
       isOptedOut: object.isOptedOut, gateway: gateway(object),
       namingService: object.namingService, agent: agent(object),
+      lacksPlugin: agent(object) != nil && object.labels[ObjectNames.cniPlugin] == "false",
       account: object.serviceAccount, createdAt: object.object.createdMilliseconds)
   }
 

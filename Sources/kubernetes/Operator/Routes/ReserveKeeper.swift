@@ -63,7 +63,7 @@ public struct ReserveKeeper: Sendable {
         .compactMap { objects.get(K8s.EndpointSlice.self, $0.key) }
       // A Service without Pods has an empty EndpointSlice (`reconcileByAddressType` in k8s.io/endpointslice). Without any, it
       // may be being replaced.
-      let isKnown = !own.isEmpty && objects.isComplete(.endpointSlices)
+      let isKnown = !own.isEmpty && objects.isComplete(.endpointSlices, in: service.namespace)
       let found = borrowed.compactMap { Self.correction(of: $0, beside: own, mayTurnOn: isKnown) }
       let time = (isHalfListed ? nil : due[service]) ?? now + Self.headStart
       due[service] = found.isEmpty ? nil : time

@@ -4,12 +4,15 @@ internal import Slices
 /// Shares the cluster's Service addresses among the clusters whose exports need an address here.
 ///
 /// Imports use at most half of the addresses. A cluster gets another address while it holds fewer than remain free, so
-/// it cannot starve other clusters (the dynamic threshold of shared packet buffers, Choudhury and Hahne 1998).
+/// it cannot starve other clusters (the dynamic threshold of shared packet buffers, Choudhury and Hahne 1998). In the same
+/// way, a large namespace leaves the last part of its cluster's share to the smaller ones.
 struct AddressShares: Sendable {
   /// The number of addresses for all imports together.
   var limit = Self.limit(of: [])
   private var holders: [ServiceName: String] = [:]
   private var counts: [String: Int] = [:]
+  /// The same, keyed by exporter, then by namespace.
+  private var namespaceCounts: [String: [String: Int]] = [:]
   /// The services that got no address, each with its exporting cluster.
   private(set) var refused: [ServiceName: String] = [:]
   /// True if an address was released since the last `retry`.
@@ -18,6 +21,8 @@ struct AddressShares: Sendable {
   /// The host bits to assume without a ServiceCIDR: those of a /20, the smallest common range.
   private static let unknownBits = 12
   private static let greatestBits = 24
+  /// A namespace gets another address while it holds less than this multiple of what is left of its cluster's share.
+  private static let namespaceFactor = 16
 
   /// Returns the number of addresses that imports may use, given the cluster's Service ranges.
   static func limit(of ranges: [IPPrefix]) -> Int {
@@ -36,12 +41,15 @@ struct AddressShares: Sendable {
       release(service)
     }
     refused[service] = nil
-    guard isExempt || counts[exporter, default: 0] < limit - holders.count else {
+    let left = limit - holders.count - counts[exporter, default: 0]
+    let own = namespaceCounts[exporter]?[service.namespace] ?? 0
+    guard isExempt || own < left * Self.namespaceFactor else {
       refused[service] = exporter
       return false
     }
     holders[service] = exporter
     counts[exporter, default: 0] += 1
+    namespaceCounts[exporter, default: [:]][service.namespace] = own + 1
     return true
   }
 
@@ -50,6 +58,9 @@ struct AddressShares: Sendable {
     guard let holder = holders.removeValue(forKey: service) else { return }
     let left = counts[holder, default: 1] - 1
     counts[holder] = left == 0 ? nil : left
+    let own = namespaceCounts[holder]?[service.namespace] ?? 1
+    namespaceCounts[holder]?[service.namespace] = own == 1 ? nil : own - 1
+    if left == 0 { namespaceCounts[holder] = nil }
     hasRoom = true
   }
 

@@ -86,6 +86,11 @@ public struct ExportReader {
     }
     // A Service that Starling created stands for an import, and cannot be exported again.
     let found = reader.get(K8s.Service.self, key)
+    guard reader.isKnown(ObjectID(.services, key)) else {
+      return invalid(
+        "NoService",
+        "Service \(key) is unreadable, or its namespace has more objects than the peer can watch")
+    }
     guard let service = found, !service.isTerminating, !service.isOurs else {
       let hint =
         found?.isOurs == true ? "; Starling's own Service of that name leads to the import" : ""
@@ -160,6 +165,9 @@ public struct ExportReader {
     let count = service.ports.count
     if count > ports.count {
       return "the Service has \(count) ports; the limit is \(ServiceExport.portLimit)"
+    }
+    if !reader.isComplete(.endpointSlices, in: key.namespace) {
+      return "namespace \(key.namespace) has more EndpointSlices than the peer can watch"
     }
     if !parts.isEmpty, parts.allSatisfy(\.isFQDN) {
       return "the Service's endpoints are names; an export needs their addresses"

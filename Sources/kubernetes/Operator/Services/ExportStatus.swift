@@ -62,6 +62,11 @@ struct ExportStatus {
   /// Returns the condition `Conflict`, which every export of the service shows, including the winner.
   private static func conflict(_ found: ServiceImport?, cluster: String) -> Condition {
     let conflicts = found?.export(of: cluster) == nil ? [] : found?.conflicts ?? []
+    if conflicts.isEmpty, let alias = found?.export(of: cluster)?.waitingAliases.first {
+      return Condition(
+        "Conflict", true, reason: ViewProblem.Reason.aliasConflict.rawValue,
+        message: "another service holds the alias \(alias)")
+    }
     let messages = conflicts.map { conflict in
       "\(conflict.reason.rawValue): \(conflict.losers.joined(separator: ", ")) differs from "
         + "\(conflict.winner), whose export is the oldest"

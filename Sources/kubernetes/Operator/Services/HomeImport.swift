@@ -7,8 +7,6 @@ internal import Slices
 /// Clients of such a service call its endpoints, so it needs no Service. That fails without node agents, which route
 /// slice addresses, and with overlay `none` if the endpoints have other ports than the service.
 struct HomeImport {
-  /// The label that names the service's own namespace.
-  static let namespaceLabel = "starling.dev/import-namespace"
   /// The API server's limit for one EndpointSlice.
   private static let endpointLimit = 1_000
 
@@ -59,7 +57,7 @@ struct HomeImport {
     [
       ObjectNames.slice: planner.slice.name,
       DerivedEndpoints.importLabel: planner.reader.service.name,
-      namespaceLabel: planner.reader.service.namespace,
+      ObjectNames.importNamespace: planner.reader.service.namespace,
     ]
   }
 

@@ -77,7 +77,7 @@ public struct ImportPlanner {
           service.labels.filter {
             // That label would make the object the `NameCopy` of another service.
             LabelRules.isKey($0.key) && LabelRules.isValue($0.value)
-              && $0.key != HomeImport.namespaceLabel
+              && $0.key != ObjectNames.importNamespace
           }
         ) { mine, _ in mine },
         annotations: annotations,

@@ -103,8 +103,10 @@ struct OrdinaryNames: Sendable {
       plan.action = StandIn.removal(of: have)
     }
     if plan.action?.kind == .delete || isFree && !isAllowed { claims.expectDeletion(of: name) }
-    // A Service that a truncated store lacks may exist.
-    if have?.isTerminating ?? !input.reader.isComplete(.services) { plan.action = nil }
+    // A Service that the store lacks may exist.
+    if have?.isTerminating ?? !input.reader.isKnown(ObjectID(.services, input.reader.key)) {
+      plan.action = nil
+    }
 
     if let imported, let own = standIn.map({ K8s.Service($0.object) }) ?? borrower(have, input) {
       plan.borrower = borrow(for: own, imported, input, &notes)

@@ -107,7 +107,7 @@ public struct ServiceIndex: Sendable {
   static func service(of object: KubernetesObject) -> ServiceName {
     let labels = object.labels
     return ServiceName(
-      namespace: labels[HomeImport.namespaceLabel] ?? object.namespace,
+      namespace: labels[ObjectNames.importNamespace] ?? object.namespace,
       name: labels[MCS.serviceNameLabel] ?? labels[DerivedEndpoints.importLabel] ?? object.name)
   }
 

@@ -18,6 +18,8 @@ struct ServiceFacts: Sendable {
   var optedOut: [String: Set<String>] = [:]
   var restores: [String: Restores.Restore] = [:]
   var completeTypes: Set<ResourceType> = []
+  /// See `ClusterObjects.gaps`.
+  var gaps: [String: Set<ObjectID>] = [:]
   var unservedTypes: Set<ResourceType> = []
   /// False while some node agent may not read NodeTables, which have the front doors.
   var allAgentsReadTables = true
@@ -89,8 +91,13 @@ struct ServiceInputs: Sendable {
     let (complete, before) = (Set(objects.types.filter(objects.isComplete)), facts.completeTypes)
     set(\.completeTypes, to: complete)
     set(\.unservedTypes, to: objects.unserved)
+    let gaps = objects.gaps
+    let isWholeAgain = facts.gaps.contains { namespace, old in
+      old.contains { $0.key.name.isEmpty && gaps[namespace]?.contains($0) != true }
+    }
+    set(\.gaps, to: gaps)
     // The changes of the list that has completed a store may come only with the next pass.
-    guard case .only(let ids) = changed, complete == before else {
+    guard case .only(let ids) = changed, complete == before, !isWholeAgain else {
       index = ServiceIndex(objects, exports: index.exports, imports: index.imports)
       return stale.formUnion(index.services + reads.keys)
     }

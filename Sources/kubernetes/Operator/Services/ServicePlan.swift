@@ -130,7 +130,9 @@ struct ServicePlan: Equatable, Sendable {
     _ desired: [DesiredObject], _ name: OrdinaryNames.Plan, _ reader: ServiceReader
   ) {
     let own = ObjectID(.services, reader.key)
-    let isComplete = reader.configuration.sources.allSatisfy(reader.isComplete)
+    let isComplete = reader.configuration.sources.allSatisfy {
+      reader.isComplete($0, in: reader.service.namespace)
+    }
     actions = ObjectDiffer.actions(
       desired.filter { reader.isServed($0.id.type) }, observed: reader,
       made: reader.made.filter { $0 != own || !name.keepsService }, mayDelete: isComplete)

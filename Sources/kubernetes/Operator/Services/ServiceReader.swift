@@ -64,6 +64,7 @@ final class ServiceReader: ObjectSource {
 
   func isServed(_ type: ResourceType) -> Bool { !self.unservedTypes.contains(type) }
   func isComplete(_ type: ResourceType) -> Bool { self.completeTypes.contains(type) }
+  func gaps(in namespace: String) -> Set<ObjectID> { self[\.gaps, namespace] ?? [] }
 
   var namespace: K8s.Namespace? { self.get(K8s.Namespace.self, ObjectKey(name: service.namespace)) }
   var schema: MCSSchema { MCSSchema(self, imports: configuration.imports) }

@@ -149,7 +149,7 @@ struct WorkloadReader: Sendable {
     -> LocalDeployment?
   {
     guard isInSlice else { return LocalDeployment(.notInSlice) }
-    guard Self.types.allSatisfy(objects.isComplete) else { return nil }
+    guard Self.types.allSatisfy({ objects.isComplete($0, in: name.namespace) }) else { return nil }
     guard Self.types.allSatisfy(objects.isServed) else { return LocalDeployment(.noRole) }
     let key = ObjectKey(namespace: name.namespace, name: name.name)
     guard let deployment = objects[ObjectID(.workloads, key)].map(K8s.Deployment.init),

@@ -111,7 +111,7 @@ struct WrittenExport: Sendable {
 extension K8s.ServiceImport {
   /// The imported service, also of a `NameCopy`.
   var service: ServiceName {
-    labels[HomeImport.namespaceLabel] != nil && name.hasPrefix("starling-")
+    labels[ObjectNames.importNamespace] != nil && name.hasPrefix("starling-")
       ? ServiceIndex.service(of: object) : ServiceName(namespace: namespace, name: name)
   }
 

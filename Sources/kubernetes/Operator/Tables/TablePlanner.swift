@@ -30,15 +30,12 @@ struct TablePlanner: Sendable {
     var leaving: Set<ServiceName> = []
     /// The number of each service's essential diversions.
     var essential: [ServiceName: Int] = [:]
-    /// The number of endpoints in the fallbacks of each service, and of all.
-    var fallbackSizes: [ServiceName: Int] = [:]
-    var fallbackSize = 0
-    /// The services that have a door in it, each with its targets if it is closed; and the sum of those.
-    var doors: [ServiceName: Int] = [:]
-    var closedSize = 0
-    /// The services whose fallbacks, and those whose closed door, found no room.
-    var lackingFallbacks: Set<ServiceName> = []
-    var lackingDoors: Set<ServiceName> = []
+    /// The number of endpoints in the fallbacks of each service.
+    var fallbacks = SharedRoom()
+    /// The number of targets of each closed door.
+    var closedDoors = SharedRoom()
+    /// The services that have a door.
+    var doors: Set<ServiceName> = []
   }
 
   /// The most endpoints in one list of a diversion.
@@ -85,12 +82,12 @@ struct TablePlanner: Sendable {
         "nodes divert clients at \(NodeDiversion.limit) ports; at further ports, an order that leaves out this cluster has no effect, and a Service that is reached from outside does not fail over"
       )
     }
-    if let first = table.lackingFallbacks.min() {
+    if let first = table.fallbacks.refused.min() {
       out.append(
         "nodes keep \(Self.fallbackLimit) endpoints for failover; for further services, such as \(first), they wait for the peer"
       )
     }
-    if let first = table.lackingDoors.min() {
+    if let first = table.closedDoors.refused.min() {
       out.append(
         "nodes refuse outside clients at \(Self.closedLimit) ports of endpoints; at further Services, such as \(first), they time out"
       )
@@ -202,45 +199,30 @@ struct TablePlanner: Sendable {
     let slice = pass.plan.view.slices[name]
     var services = pass.services.planned.union(diverted)
     if isWhole || isToggled {
-      services.formUnion((slice?.services.map(\.service) ?? []) + table.fallbackSizes.keys)
-      services.formUnion(table.doors.keys)
+      services.formUnion((slice?.services.map(\.service) ?? []) + table.fallbacks.services)
+      services.formUnion(table.doors)
     }
-    // Another service may have made room. A few are tried, so that a pass stays proportional to its changes.
-    if !services.isEmpty {
-      let lacking = table.lackingFallbacks.union(table.lackingDoors)
-      services.formUnion(isWhole || isToggled ? Array(lacking) : Array(lacking.sorted().prefix(16)))
-    }
-    for service in services.sorted() {
+    let leaving = table.leaving
+    func wanted(_ service: ServiceName) -> (fallbacks: [NodeFallback], door: NodeDoor?) {
       let isServed = !keeps && pass.layout.namespaces[service.namespace] == name
       let routes = isServed ? pass.services.routes[service] : nil
-      Self.set(routes?.door, of: service, in: &table)
-      var own = routes?.fallbacks(isDiverted: table.leaving.contains(service)) ?? []
-      table.fallbackSize -= table.fallbackSizes.removeValue(forKey: service) ?? 0
-      let size = own.reduce(0) { $0 + $1.endpoints.count }
-      table.lackingFallbacks.remove(service)
-      if table.fallbackSize + size > Self.fallbackLimit {
-        table.lackingFallbacks.insert(service)
-        own = []
-      }
-      if !own.isEmpty {
-        table.fallbackSizes[service] = size
-        table.fallbackSize += size
-      }
-      table.shards.set(own.map(TableEntry.fallback), for: .fallbacks(service))
+      return (routes?.fallbacks(isDiverted: leaving.contains(service)) ?? [], routes?.door)
     }
-  }
-
-  private static func set(_ door: NodeDoor?, of service: ServiceName, in table: inout Table) {
-    table.closedSize -= table.doors.removeValue(forKey: service) ?? 0
-    let size = door?.isOpen == false ? door?.targets.count ?? 0 : 0
-    table.lackingDoors.remove(service)
-    guard let door, table.closedSize + size <= closedLimit else {
-      if door != nil { table.lackingDoors.insert(service) }
-      return table.shards.set([], for: .door(service))
+    let changed = Dictionary(uniqueKeysWithValues: services.map { ($0, wanted($0)) })
+    for (service, (fallbacks, door)) in changed {
+      table.fallbacks.claim(fallbacks.reduce(0) { $0 + $1.endpoints.count }, for: service)
+      table.closedDoors.claim(door?.isOpen == false ? door?.targets.count ?? 0 : 0, for: service)
+      if door == nil { table.doors.remove(service) } else { table.doors.insert(service) }
     }
-    table.doors[service] = size
-    table.closedSize += size
-    table.shards.set([.door(door)], for: .door(service))
+    services.formUnion(table.fallbacks.settle(in: Self.fallbackLimit))
+    services.formUnion(table.closedDoors.settle(in: Self.closedLimit))
+    for service in services {
+      var (fallbacks, door) = changed[service] ?? wanted(service)
+      if table.fallbacks.refused.contains(service) { fallbacks = [] }
+      if table.closedDoors.refused.contains(service) { door = nil }
+      table.shards.set(fallbacks.map(TableEntry.fallback), for: .fallbacks(service))
+      table.shards.set(door.map { [.door($0)] } ?? [], for: .door(service))
+    }
   }
 
   /// Takes the routes to a node from its planned NodeNetwork; `nil` if the node is gone.

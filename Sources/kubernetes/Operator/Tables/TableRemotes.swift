@@ -2,7 +2,7 @@ internal import Base
 internal import Slices
 
 /// The endpoints of other clusters in one slice's table. If not all fit, the largest exporters get equal shares, so that
-/// none can push another out.
+/// none can push another out. The namespaces of an exporter divide its share in the same way.
 struct TableRemotes: Sendable {
   /// The size of all, in bytes of JSON. Every feed keeps them in memory.
   static let limit = 6_000_000
@@ -32,30 +32,22 @@ struct TableRemotes: Sendable {
       }
     }
     var out = changes.mapValues { Array($0.values.joined()) }
-    let share = share
+    let share = FairShare.limit(for: sizes.values, in: Self.limit) ?? .max
     guard !changes.isEmpty, share < .max || !truncated.isEmpty else { return out }
     truncated = sizes.filter { $0.value > share }.keys.sorted()
-    var used: [String: Int] = [:]
+    var byExporter: [String: [RemoteEndpoint]] = [:]
     for (service, exporters) in wanted.sorted(by: { $0.key < $1.key }) {
-      out[service] = exporters.flatMap { cluster, remotes in
-        remotes.filter { remote in
-          used[cluster, default: 0] += Self.size(remote)
-          return used[cluster, default: 0] <= share
-        }
+      out[service] = []
+      for (cluster, remotes) in exporters { byExporter[cluster, default: []] += remotes }
+    }
+    for remotes in byExporter.values {
+      let surplus = FairShare.surplus(
+        of: remotes.map { ($0.service.namespace, Self.size($0)) }, in: share)
+      for (index, remote) in remotes.enumerated() where !surplus.contains(index) {
+        out[remote.service, default: []].append(remote)
       }
     }
     return out
-  }
-
-  /// The limit of one exporter; `max` if all fit.
-  private var share: Int {
-    var room = Self.limit
-    for (index, size) in sizes.values.sorted().enumerated() {
-      let share = room / (sizes.count - index)
-      guard size <= share else { return share }
-      room -= size
-    }
-    return .max
   }
 
   private static func size(_ remote: RemoteEndpoint) -> Int {

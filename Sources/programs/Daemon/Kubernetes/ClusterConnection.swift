@@ -77,7 +77,9 @@ final class ClusterConnection: Sendable {
     let leadership = await Operator.Leadership(
       holder: lease.holder, isLeader: lease.isHolder, mayWrite: lease.mayWrite)
     let reverted = inbox.reverted.withLock { exchange(&$0, with: []) }
-    return [.objects(objects, changed: changed), .leadership(leadership)]
+    return [
+      .objects(objects, changed: changed), .leadership(leadership), .refused(await writer.refused),
+    ]
       + reverted.map { .reverted($0) }
   }
 }

@@ -53,6 +53,7 @@ extension KubernetesPlatform {
     (single.warnings, single.refusals) = await (executor.warnings, connection.writer.refusals)
     var probes = ClusterProbes()
     probes.hasOpenWatch = await connection.watch.isConnected != false
+    (probes.watchFailures, probes.now) = (await connection.watch.failures, SystemClock.instant)
     (probes.zone, probes.missingZone, probes.reviews) = await (zone, missingZone, reviews)
     (probes.kubeProxies, probes.fluxNamespaces) = await (proxies, deployed)
     let own = parts?.findings(now: SystemClock.now.wallMilliseconds, agents: agents) ?? []
@@ -76,7 +77,7 @@ extension KubernetesPlatform {
   /// Lists whole objects, of which the watches keep only parts. Empty if the API server does not answer in time.
   private func items(_ request: APIRequest) async -> [JSON] {
     guard let answer = try? await transport.send(request, timeout: .seconds(2)) else { return [] }
-    return (try? JSON(parsing: answer.body, limits: .page))?["items"]?.array ?? []
+    return ObjectPage(answer.body)?.objects.map(\.json) ?? []
   }
 
   /// A peer in a Pod has the same resolver as other Pods.

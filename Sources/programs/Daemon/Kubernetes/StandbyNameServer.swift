@@ -27,9 +27,9 @@ package enum StandbyNameServer {
   package static func run(
     at address: IPEndpoint, zones: [String], kubeconfig: String = "", logger: Logger
   ) async throws {
-    let transport = APITransport(
-      try AccessLoader.load(
-        kubeconfig: kubeconfig, context: "", environment: ProcessInfo.processInfo.environment))
+    let access = try AccessLoader.load(
+      kubeconfig: kubeconfig, context: "", environment: ProcessInfo.processInfo.environment)
+    let transport = APITransport(access)
     let (wakeUps, wake) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     let changes = Mutex(Changes<ObjectID>.all)
     let watch = ClusterWatch(transport, logger: logger) { type, keys in
@@ -38,7 +38,8 @@ package enum StandbyNameServer {
     }
     let versions = MCS.versions.map { ResourceType.serviceImports.version($0) }
     await watch.start(
-      Operator.configurations([.endpointSlices] + versions).map { configuration in
+      Operator.configurations([.endpointSlices] + versions, home: access.namespace).map {
+        configuration in
         var ours = configuration
         ours.labelSelector = "\(ObjectNames.managedBy)=\(ObjectNames.manager)"
         return ours

@@ -37,6 +37,11 @@ public struct AddressAllocator: Hashable, Sendable {
       }
     }
 
+    /// The namespace of an endpoint.
+    var namespace: String? {
+      if case .endpoint(let service, _) = self { service.namespace } else { nil }
+    }
+
     /// True for an endpoint that is known by its hostname, and not by its real address.
     var isNamed: Bool {
       guard case .endpoint(_, let name) = self else { return false }
@@ -52,6 +57,10 @@ public struct AddressAllocator: Hashable, Sendable {
   /// The allocated addresses, keyed by purpose. Persist them unchanged; see `init(block:furtherBlocks:persisted:)`.
   public private(set) var allocations: [Key: IPAddress] = [:]
   private var holders: [IPAddress: Key] = [:]
+  /// The number of endpoints with an address, keyed by namespace.
+  private var held: [String: Int] = [:]
+  /// The most addresses that one namespace gets; `nil` while all endpoints fit.
+  private var share: Int?
   /// The last keys of released addresses that clients may still use. Other keys get such an address only in a full block.
   private var released: [IPAddress: Key] = [:]
   /// The endpoints with a hostname that are gone. Their addresses stay in `released`, for the Pods that replace them.
@@ -68,6 +77,8 @@ public struct AddressAllocator: Hashable, Sendable {
   public static let gatewayLimit = 16
   /// The limit on absent endpoints whose addresses are kept. They get a quarter of the block at most.
   static let absenceLimit = 1024
+  /// While not all endpoints fit, one address in this many stays free, so that a small namespace does not wait for a large one.
+  static let headroom = 16
 
   /// Allocations outside the blocks or with an address twice are dropped: they are of another block.
   public init(block: IPPrefix, furtherBlocks: [IPPrefix] = [], persisted: [Key: IPAddress] = [:]) {
@@ -75,7 +86,7 @@ public struct AddressAllocator: Hashable, Sendable {
     self.furtherBlocks = furtherBlocks
     for (key, address) in persisted.sorted(by: { $0.key < $1.key }) where isUsable(address) {
       if allocations.count < Self.allocationLimit, holders[address] == nil {
-        (allocations[key], holders[address]) = (address, key)
+        assign(address, to: key)
       }
     }
   }
@@ -142,9 +153,9 @@ public struct AddressAllocator: Hashable, Sendable {
   /// The key's address, allotted now where it has none; `nil` if the blocks are full.
   public mutating func address(for key: Key) -> IPAddress? {
     if let address = allocations[key] { return address }
-    guard free > 0 else { return nil }
+    guard hasRoom(for: key.namespace) else { return nil }
     if let last = absent.removeValue(forKey: key)?.address, holders[last] == nil {
-      (allocations[key], holders[last]) = (last, key)
+      assign(last, to: key)
       return last
     }
     let seed = StableHash.of(key.description)
@@ -160,10 +171,18 @@ public struct AddressAllocator: Hashable, Sendable {
         if let address = claim(first + offset, in: block, for: key) { return address }
       }
     }
-    for block in blocks {
-      for step in 1...count {
-        let place = first + (offset + step) % count
-        if let address = claim(place, in: block, for: key) { return address }
+    for takesReleased in [false, true] {
+      for block in blocks {
+        for step in 1...count {
+          let place = first + (offset + step) % count
+          if let address = block.address(at: UInt128(place)), let last = released[address],
+            last != key,
+            !takesReleased || isBarred(address, of: last, for: key.namespace)
+          {
+            continue
+          }
+          if let address = claim(place, in: block, for: key) { return address }
+        }
       }
     }
     return nil
@@ -173,8 +192,67 @@ public struct AddressAllocator: Hashable, Sendable {
     guard let address = block.address(at: UInt128(offset)), holders[address] == nil else {
       return nil
     }
-    (allocations[key], holders[address]) = (address, key)
+    assign(address, to: key)
     return address
+  }
+
+  private mutating func assign(_ address: IPAddress, to key: Key) {
+    (allocations[key], holders[address]) = (address, key)
+    if let namespace = key.namespace { held[namespace, default: 0] += 1 }
+  }
+
+  /// Returns true if the clients of another namespace may still call a released address. They would reach this one's Pod.
+  private func isBarred(_ address: IPAddress, of last: Key, for namespace: String?) -> Bool {
+    namespace != nil && last.namespace != nil && last.namespace != namespace
+      && absent[last]?.address != address
+  }
+
+  /// Returns true if another endpoint of a namespace, or another node (`nil`), gets an address now.
+  public func hasRoom(for namespace: String?) -> Bool {
+    if let namespace, let share, held[namespace, default: 0] >= share { return false }
+    return free > released.count
+      || free > released.count { holders[$0] == nil && isBarred($0, of: $1, for: namespace) }
+  }
+
+  /// Limits the largest namespaces if not all endpoints fit, and releases their addresses beyond that limit.
+  ///
+  /// - Parameters:
+  ///   - waiting: the number of endpoints without an address, for each namespace that exports a service.
+  ///   - nodes: the number of nodes without an address.
+  /// - Returns: the services that have lost addresses.
+  mutating func divide(waiting: [String: Int], nodes: Int) -> Set<ServiceName> {
+    let demands = held.merging(waiting, uniquingKeysWith: +)
+    let room = free + held.values.reduce(0, +) - nodes
+    share = FairShare.limit(for: demands.values, in: room)
+    guard share != nil else { return [] }
+    // A namespace that is alone keeps what it has, also if a node waits.
+    guard demands.count > 1 else {
+      share = nil
+      return []
+    }
+    let spare = max(1, capacity / Self.headroom)
+    share = FairShare.limit(for: demands.values, in: room - spare).map { max(1, $0) }
+    return Set(held.keys.flatMap { releaseSurplus(of: $0) })
+  }
+
+  /// The services with the most endpoints lose addresses first.
+  private mutating func releaseSurplus(of namespace: String) -> Set<ServiceName> {
+    guard let share, case let surplus = held[namespace, default: 0] - share, surplus > 0 else {
+      return []
+    }
+    var counts: [ServiceName: Int] = [:]
+    var ranked: [(turn: Int, service: ServiceName, key: Key)] = []
+    for key in allocations.keys.filter({ $0.namespace == namespace }).sorted() {
+      guard case .endpoint(let service, _) = key else { continue }
+      counts[service, default: 0] += 1
+      ranked.append((counts[service, default: 0], service, key))
+    }
+    let gone = ranked.sorted { ($0.turn, $0.service) < ($1.turn, $1.service) }.suffix(surplus)
+    for (_, _, key) in gone {
+      if let address = allocations[key] { released[address] = key }
+      release(key)
+    }
+    return Set(gone.map(\.service))
   }
 
   /// Takes over what was written elsewhere, such as by the peer that acted before: the key has that
@@ -185,7 +263,7 @@ public struct AddressAllocator: Hashable, Sendable {
     else { return }
     release(key)
     absent[key] = nil
-    (allocations[key], holders[address]) = (address, key)
+    assign(address, to: key)
   }
 
   /// Returns the key that has an address.
@@ -203,7 +281,11 @@ public struct AddressAllocator: Hashable, Sendable {
   private var nextOrder: Int { (absent.values.map(\.order).max() ?? 0) + 1 }
 
   public mutating func release(_ key: Key) {
-    if let address = allocations.removeValue(forKey: key) { holders[address] = nil }
+    guard let address = allocations.removeValue(forKey: key) else { return }
+    holders[address] = nil
+    if let namespace = key.namespace {
+      held[namespace] = held[namespace].flatMap { $0 > 1 ? $0 - 1 : nil }
+    }
   }
 
   /// Releases the endpoints that are gone; nodes and services stay.

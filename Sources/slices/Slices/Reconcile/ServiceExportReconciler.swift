@@ -13,6 +13,17 @@ public enum ServiceExportReconciler {
     public var refusals: [Refusal] = []
     /// The number of endpoints that found no address, keyed by service.
     public var unplaced: [ServiceName: Int] = [:]
+    /// The services that have lost addresses to a smaller namespace. Those that were not planned have to be planned again.
+    public var displaced: Set<ServiceName> = []
+
+    public init() {}
+  }
+
+  /// What has no address in one slice, apart from the services that are being planned.
+  public struct Waiting: Sendable {
+    /// The number of endpoints, for each namespace that exports a service.
+    public var endpoints: [String: Int] = [:]
+    public var nodes = 0
 
     public init() {}
   }
@@ -40,13 +51,15 @@ public enum ServiceExportReconciler {
   ///   - allocators: by slice; those of slices that this cluster has a block in are made where they
   ///     are missing and lose the endpoints that are gone. Persist them before the exports are written.
   ///   - services: the services to plan. `local` has all of them that exist.
+  ///   - waiting: keyed by slice.
   public static func plan(
     _ view: ClustersetView, cluster: String, local: LocalServices,
-    only services: Changes<ServiceName> = .all, allocators: inout [String: AddressAllocator]
+    only services: Changes<ServiceName> = .all, allocators: inout [String: AddressAllocator],
+    waiting: [String: Waiting] = [:]
   ) -> Plan {
     var plan = Plan()
     let slices = view.slices(of: cluster).filter { $0.isActive(cluster) }
-    prepare(&allocators, slices, cluster, local, services)
+    plan.displaced = prepare(&allocators, slices, cluster, local, services, waiting)
     let full = Set(slices.filter { $0.hasReachedExportLimit(cluster) }.map(\.name))
     for service in local.services {
       guard let wanted = service.export else { continue }
@@ -121,23 +134,31 @@ public enum ServiceExportReconciler {
       : "\(cluster) is held in slice \(slice): starling describe slice \(slice)"
   }
 
+  /// - Returns: the services that have lost addresses to a smaller namespace.
   private static func prepare(
     _ allocators: inout [String: AddressAllocator], _ slices: [SliceView], _ cluster: String,
-    _ local: LocalServices, _ services: Changes<ServiceName>
-  ) {
+    _ local: LocalServices, _ services: Changes<ServiceName>, _ waiting: [String: Waiting]
+  ) -> Set<ServiceName> {
+    var displaced: Set<ServiceName> = []
     for slice in slices {
       guard
         var allocator = AddressAllocator(of: cluster, in: slice, keeping: allocators[slice.name])
       else { continue }
       var keys: Set<AddressAllocator.Key> = []
+      var lacking = waiting[slice.name] ?? Waiting()
       for service in local.services where service.export?.slice == slice.name {
-        for endpoint in service.endpoints {
-          keys.insert(.endpoint(service.service, endpoint.name))
+        let own = service.endpoints.map { AddressAllocator.Key.endpoint(service.service, $0.name) }
+        keys.formUnion(own)
+        guard slice.allowsExport(of: service.service, by: cluster) else { continue }
+        lacking.endpoints[service.service.namespace, default: 0] += own.count {
+          allocator.allocations[$0] == nil
         }
       }
       allocator.releaseEndpoints(of: services, except: keys)
+      displaced.formUnion(allocator.divide(waiting: lacking.endpoints, nodes: lacking.nodes))
       allocators[slice.name] = allocator
     }
+    return displaced
   }
 
   private static func export(
@@ -285,6 +306,7 @@ private struct ExportWriter<Source: RegisterSource> {
           old?["created"]?.integer.flatMap { UInt64(exactly: $0) } ?? now
       }
       export.after = predecessors(of: export, old)
+      deferAliases(of: &export)
       put(path, old, export.value)
       wanted.insert(path)
       writeShards(of: export, &wanted)
@@ -292,6 +314,16 @@ private struct ExportWriter<Source: RegisterSource> {
     for path in present(services) where !wanted.contains(path) {
       writes.append(RegisterWrite(scope: scope, path: path, value: nil))
     }
+  }
+
+  /// An alias that another service holds is not claimed until it is free, so that importers of all releases leave it to its holder.
+  private func deferAliases(of export: inout ServiceExport) {
+    guard !export.aliases.isEmpty else { return }
+    let (own, service) = (Set(export.aliases), export.service)
+    let taken = Set(
+      view.aliases.filter { own.contains($0.name) && $0.service != service }.map(\.name))
+    export.waitingAliases = export.aliases.filter(taken.contains)
+    export.aliases.removeAll(where: taken.contains)
   }
 
   /// Decided once, when the export begins: what others say later cannot put them before it.

@@ -177,8 +177,8 @@ struct ExportResolver {
     SlicePath.export(slice: draft.name, cluster: cluster, service: service).text
   }
 
-  /// An alias is one label in the slice's zones, or a name in one of `dns.suffixes`. Of two services with one alias that
-  /// of the cluster that joined first has it.
+  /// An alias is one label in the slice's zones, or a name in one of `dns.suffixes`. An exporter does not claim an alias
+  /// that is held. Of two claims at the same time, that of the cluster that joined first wins.
   private func resolveAliases(_ view: inout SliceView) {
     let ranks = ranks
     let claims = view.exports.flatMap { export in export.aliases.map { ($0, export) } }
@@ -201,6 +201,15 @@ struct ExportResolver {
       view.problems.append(
         ViewProblem(
           path: path(export.cluster, export.service), reason: .aliasConflict, message: message))
+    }
+    for export in view.exports {
+      for alias in export.waitingAliases {
+        guard let holder = holders[alias], holder != export.service else { continue }
+        view.problems.append(
+          ViewProblem(
+            path: path(export.cluster, export.service), reason: .aliasConflict,
+            message: "\(alias) is already an alias of \(holder)"))
+      }
     }
     view.aliases = holders.map { ServiceAlias(name: $0.key, service: $0.value) }
       .sorted { $0.name < $1.name }

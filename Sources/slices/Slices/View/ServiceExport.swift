@@ -14,6 +14,8 @@ public struct ServiceExport: Hashable, Sendable {
   public var after: [String]?
   /// Names that the service answers to besides its own.
   public var aliases: [String]
+  /// The names that it asks for, and that other services hold.
+  public var waitingAliases: [String] = []
   public var sessionAffinity: SessionAffinity
   /// The rule for which clusters' endpoints clients of the exporting cluster get; `nil`: the slice's DNS policy
   /// decides.
@@ -214,6 +216,9 @@ extension ServiceExport: SliceSection {
     aliases = reader.texts(
       "aliases", limit: Self.aliasLimit, allowed: "labels joined by dots"
     ) { NameRules.isDomain($0) ? $0 : nil }
+    waitingAliases = reader.texts(
+      "waitingAliases", limit: Self.aliasLimit, allowed: "labels joined by dots"
+    ) { NameRules.isDomain($0) ? $0 : nil }
     let timeout = reader.integer("sessionAffinityTimeoutSeconds", in: 1...86_400)
     switch reader.string("sessionAffinity") {
     case nil, "None": sessionAffinity = .none
@@ -259,6 +264,7 @@ extension ServiceExport: SliceSection {
     writer.put("created", .integer(Int64(clamping: createdMilliseconds)))
     if let after { writer.put("after", .list(after.map { .string($0) })) }
     writer.put("aliases", aliases)
+    if !waitingAliases.isEmpty { writer.put("waitingAliases", waitingAliases) }
     if case .clientIP(let timeout) = sessionAffinity {
       writer.put("sessionAffinity", "ClientIP")
       writer.put(

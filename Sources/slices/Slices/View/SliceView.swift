@@ -151,7 +151,7 @@ public struct ViewProblem: Hashable, Comparable, Sendable, CustomStringConvertib
     case invalidEndpoint = "InvalidEndpoint"
     /// The endpoint's address belongs to the importer or to an earlier member. Only a view with an `Importer` has it.
     case endpointOverlap = "EndpointOverlap"
-    /// Two services claim one alias; that of the cluster that joined first has it.
+    /// Two services claim one alias; the first holder keeps it.
     case aliasConflict = "AliasConflict"
     /// The slice lets other clusters export the service.
     case notPermitted = "NotPermitted"
