@@ -80,6 +80,7 @@ public struct Release: Hashable, Sendable {
     var out = with(settings.images)
     if settings.dataPath == .gateways { out.objects.removeAll { $0.id == Self.agents } }
     if let folders = settings.cni { out.set(folders) }
+    if !settings.allowsPlugin { out.removeCNIFolders() }
     if let storage = settings.storage { out.set(storage) }
     if let service = settings.peerService { out.set(service) }
     out.grant(configMaps: settings.dnsConfigMaps)
@@ -113,6 +114,23 @@ public struct Release: Hashable, Sendable {
       change(Self.agents, "\(agent).volumeMounts.[name=\(name)].mountPath") { $0 = .string(path) }
       change(Self.agents, "\(pod).volumes.[name=\(name)].hostPath.path") { $0 = .string(path) }
     }
+  }
+
+  private mutating func removeCNIFolders() {
+    let pod = "spec.template.spec"
+    let agent = "\(pod).containers.[name=agent]"
+    change(Self.agents, "\(agent).command") { command in
+      let (words, flags): ([JSON], [JSON]) = (command.array ?? [], ["--cni-conf", "--cni-bin"])
+      command = .array(
+        zip([JSON.null] + words, words).filter { !flags.contains($0) && !flags.contains($1) }.map(
+          \.1))
+    }
+    for list in ["\(agent).volumeMounts", "\(pod).volumes"] {
+      change(Self.agents, list) {
+        $0 = .array(($0.array ?? []).filter { $0["name"] != "conf" && $0["name"] != "bin" })
+      }
+    }
+    change(Self.agents, "spec.template.metadata.labels") { $0[ObjectNames.cniPlugin] = "false" }
   }
 
   private mutating func set(_ storage: InstallSettings.Storage) {

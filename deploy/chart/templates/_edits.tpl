@@ -70,6 +70,19 @@
 {{- with $cni.confFolder }}{{ include "starling.cniFolder" (dict "pod" $.object.spec.template.spec "name" "conf" "path" .) }}{{ end }}
 {{- /* The manifest mounts the parent of the default folder, because the kubelet cannot create it on a read-only path. */}}
 {{- with without (list $cni.binFolder) "/opt/cni/bin" | first }}{{ include "starling.cniFolder" (dict "pod" $.object.spec.template.spec "name" "bin" "path" .) }}{{ end }}
+{{- if eq (toString $cni.enabled) "false" }}{{ include "starling.withoutCNI" .object.spec.template }}{{ end }}
+{{- end }}
+
+{{- /* The label tells the peers that slices cannot have overlay pod. */}}
+{{- define "starling.withoutCNI" }}
+{{- $_ := set .metadata.labels "starling.dev/cni-plugin" "false" }}
+{{- $agent := index .spec.containers 0 }}
+{{- $_ := set $agent "command" (slice $agent.command 0 1) }}
+{{- range $key, $owner := dict "volumeMounts" $agent "volumes" .spec }}
+{{- $kept := list }}
+{{- range get $owner $key }}{{ if not (has .name (list "conf" "bin")) }}{{ $kept = append $kept . }}{{ end }}{{ end }}
+{{- $_ := set $owner $key $kept }}
+{{- end }}
 {{- end }}
 
 {{- /* The agent sees a folder under the node's path, so that its messages name the right one. */}}

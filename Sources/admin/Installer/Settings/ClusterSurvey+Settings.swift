@@ -76,6 +76,7 @@ extension ClusterSurvey {
     out.storage = storage(choices)
     out.dataPath = dataPath(choices.platform)
     out.cni = cniFolders(choices.platform)
+    out.allowsPlugin = choices.platform.allowsPlugin ?? out.allowsPlugin
     out.dnsConfigMaps = dnsConfigMaps(choices.platform)
     out.peerService = Exposure(facts, ExposureChoices())
       .peerService(at: PeerAddresses(facts).earlier ?? [])
@@ -143,6 +144,8 @@ extension ClusterSurvey {
     let folders = cniFolders(choices)
     if dataPath(choices) == .gateways {
       out.append("data path gateways" + (obstacleOfNodes.map { ", because \($0)" } ?? ""))
+    } else if !(choices.allowsPlugin ?? installed.allowsPlugin) {
+      out.append("no CNI plugin, so no overlay pod")
     } else if folders != .standard {
       out.append("CNI configurations in \(folders.conf), plugins in \(folders.bin)")
     }

@@ -32,6 +32,10 @@ extension InstallSettings {
       dataPath = .nodes
     }
     cni = facts.agents?.cniFolders ?? cni
+    if let agents = facts.agents {
+      allowsPlugin =
+        agents.spec.at("template", "metadata", "labels", ObjectNames.cniPlugin) != "false"
+    }
     guard let peers = facts.statefulSet else { return }
     // A changed image is an edit, and does not become that of the gateways.
     let rendered = InstallObject(.statefulSets, peers).base?.object ?? peers

@@ -22,6 +22,8 @@ public struct InstallSettings: Hashable, Sendable {
   var storage: Storage?
   var dataPath: DataPath?
   var cni: CNIFolders?
+  /// Whether node agents mount the CNI folders.
+  var allowsPlugin = true
   /// The ConfigMaps in `kube-system` that a peer may edit besides those that it knows.
   var dnsConfigMaps: [String] = []
   /// The keys that webhooks may add, by the name of the policy.
@@ -63,6 +65,7 @@ public struct InstallSettings: Hashable, Sendable {
     if let conf = json["cniConf"]?.string, let bin = json["cniBin"]?.string {
       cni = CNIFolders(conf: conf, bin: bin)
     }
+    allowsPlugin = json["cniPlugin"] != false
     dnsConfigMaps = json["dnsConfigMaps"]?.array?.compactMap(\.string) ?? []
     for policy in json["allowedKeys"]?.members ?? [] {
       allowedKeys[policy.name] = policy.value.array?.compactMap(\.string)
@@ -81,6 +84,7 @@ public struct InstallSettings: Hashable, Sendable {
       "dataPath": dataPath.map { .string($0.rawValue) },
       "cniConf": cni.map { .string($0.conf) }, "cniBin": cni.map { .string($0.bin) },
     ])
+    if !allowsPlugin { json["cniPlugin"] = false }
     json["dnsConfigMaps"] = .array(dnsConfigMaps.map(JSON.string))
     json["allowedKeys"] = .object(allowedKeys.mapValues { JSON.array($0.map(JSON.string)) })
     json["peerService"] = peerService?.json

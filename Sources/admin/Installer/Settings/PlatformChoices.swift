@@ -18,6 +18,8 @@ public struct PlatformChoices: Hashable, Sendable {
   public var cniBinFolder: String?
   /// The container runtime's folder of CNI configurations.
   public var cniConfFolder: String?
+  /// Whether node agents mount the CNI folders.
+  public var allowsPlugin: Bool?
   /// The keys that webhooks may add to the peer's objects. They add to those of an earlier install.
   public var allowedAnnotations: [String] = []
 

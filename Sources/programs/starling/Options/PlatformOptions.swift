@@ -61,6 +61,13 @@ struct PlatformOptions: ParsableArguments {
       "The nodes' folder of CNI configuration. Default: detected.", valueName: "path"))
   var cniConfDir: String?
 
+  @Flag(
+    inversion: .prefixedNo,
+    help:
+      "Whether node agents may write to the CNI folders. Overlay pod needs that. Default: yes, or as installed."
+  )
+  var cniPlugin: Bool?
+
   @Option(
     help: ArgumentHelp(
       "Annotation that a webhook may add to the objects of Starling's peers. May be given several times.",
@@ -102,6 +109,7 @@ struct PlatformOptions: ParsableArguments {
     out.dnsConfigMap = dnsConfigMap
     out.cniBinFolder = cniBinDir
     out.cniConfFolder = cniConfDir
+    out.allowsPlugin = cniPlugin
     out.allowedAnnotations = allowAnnotation
     return out
   }
