@@ -87,6 +87,32 @@ import Testing
     #expect(endpoints(of: "ads").count == 46)
   }
 
+  @Test mutating func oneEndpointTooManyTakesNoAddressAway() {
+    export([service("ads/tracker", 1...45), service("web/shop", [200])])
+    let before = endpoints(of: "ads")
+    export([service("ads/tracker", 1...46), service("web/shop", [200])])
+    #expect(endpoints(of: "ads") == before)
+  }
+
+  @Test mutating func aNamespaceThatKeepsReplacingItsEndpointsStarvesNoOther() {
+    export([service("ads/tracker", 1...23)])
+    export([service("ads/tracker", 101...123)])
+    for turn in UInt32(0)..<20 {
+      let first = turn % 2 * 100 + 1
+      world.advance(.seconds(1))
+      export([service("ads/tracker", first..<first + 23), service("web/shop", 200..<205)])
+    }
+    #expect(endpoints(of: "web").count == 5)
+  }
+
+  @Test mutating func aNewNodeGetsAnAddressOfAFullBlock() {
+    world.local.nodes = ["n1": [:]]
+    export([service("ads/tracker", 1...120)])
+    world.local.nodes = ["n1": [:], "n2": [:]]
+    #expect(world.publish().plan?.allocators["teams"]?.allocations[.node("n2")] != nil)
+    #expect(endpoints(of: "ads").count == 44)
+  }
+
   @Test mutating func theLargestNamespaceLosesExportsAtTheSlicesLimit() throws {
     try define(ExportRules(servicesPerCluster: 10))
     let many = (0..<10).map { service("ads/s\($0)", []) }
@@ -137,6 +163,12 @@ import Testing
 
     export([other])
     world.publish()
+    #expect(slice?.aliases == [])
+    export([other, holder])
+    #expect(slice?.aliases.map(\.service) == [holder.service])
+
+    export([other])
+    wait()
     #expect(slice?.aliases.map(\.service) == [other.service] && slice?.problems == [])
   }
 

@@ -78,17 +78,16 @@ def test_a_dry_run_shows_the_flags(no_context):
 def test_without_the_cni_plugin_agents_mount_no_cni_directory_and_overlay_pod_is_refused(start_lab):
     eu = start_lab(Traits("eu")).clusters["eu"]
 
-    def pods(name):
-        return json.loads(eu.kubectl("-n", HOME, "get", "pods", "-l", f"app.kubernetes.io/name={name}", "-o", "json"))["items"]
-
     def mounts_cni():
-        return any(volume["name"] in ("conf", "bin") for pod in pods("starling-node") for volume in pod["spec"]["volumes"])
+        found = eu.kubectl("-n", HOME, "get", "pods", "-l", "app.kubernetes.io/name=starling-node", "-o", "json")
+        pod, = json.loads(found)["items"]
+        return any(volume["name"] in ("conf", "bin") for volume in pod["spec"]["volumes"])
 
     def plan():
         manifest = {"apiVersion": "starling.dev/v1alpha1", "kind": "Slice", "metadata": {"name": "linked"}, "spec": {
             "cidr": "10.77.0.0/16", "overlay": "pod", "members": [{"cluster": "eu", "namespaces": ["linked"]}]}}
-        return subprocess.run([clusters.binaries() / "starling", "plan", "--context=eu", "-f", "-"], input=json.dumps(manifest),
-                              capture_output=True, text=True)
+        return subprocess.run([clusters.binaries() / "starling", "plan", "--context=eu", "-f", "-"],
+                              input=json.dumps(manifest), capture_output=True, text=True)
     assert install("--no-cni-plugin").returncode == 0
     assert install().returncode == 0 and not mounts_cni()
     clusters.eventually(lambda: "without the CNI plugin" in plan().stderr, 30, "plan refuses overlay pod", 1)

@@ -20,8 +20,8 @@ def test_overlay_service_changes_what_the_manual_lists_and_no_cni_file(lab, pair
 
 def test_no_running_container_of_a_peer_or_a_gateway_is_privileged(pair):
     for name in ("starling", "starling-gateway"):
-        pods = json.loads(installed.kubectl(
-            pair[0], "-n", installed.HOME, "get", "pods", "-l", f"app.kubernetes.io/name={name}", "-o", "json"))["items"]
+        words = ["-n", installed.HOME, "get", "pods", "-l", f"app.kubernetes.io/name={name}", "-o", "json"]
+        pods = json.loads(installed.kubectl(pair[0], *words))["items"]
         assert pods
         for pod in pods:
             assert not any(one["securityContext"].get("privileged") for one in pod["spec"]["containers"])

@@ -76,7 +76,8 @@ def odd_objects(rng):
         return {"managedFields": [{"manager": "odd", "operation": "Update", "apiVersion": "v1",
                                    "fieldsType": "FieldsV1", "fieldsV1": fields}]}
     keys = dict.fromkeys(["caf\u00e9", "cafe\u0301", "K", "\u212a", chr(rng.randrange(0x80, 0xd000))], "1")
-    yield "Pod", "keys", {}, pod(volumes=[{"name": "v", "csi": {"driver": "example.org", "volumeAttributes": keys}}]), True
+    volume = {"name": "v", "csi": {"driver": "example.org", "volumeAttributes": keys}}
+    yield "Pod", "keys", {}, pod(volumes=[volume]), True
     yield "Pod", "deep", deep(), pod(), False
     yield "Service", "deep", deep(), {"spec": {"ports": PORTS}}, False
     # The API server writes each of these characters as six bytes.
@@ -111,7 +112,8 @@ def test_odd_objects_are_set_aside_and_change_nothing_of_others(peers):
         assert "AliasConflict" in [one["reason"] for one in conditions]
     finally:
         for kind, name, *_ in objects:
-            a.kube.call("PATCH", a.kube.path(kind, TEAM, name), [{"op": "remove", "path": "/metadata/finalizers"}], PATCH)
+            patch = [{"op": "remove", "path": "/metadata/finalizers"}]
+            a.kube.call("PATCH", a.kube.path(kind, TEAM, name), patch, PATCH)
             a.kube.delete(kind, TEAM, name)
     eventually(lambda: not findings(a, "ObjectIgnored"), WAIT, "the findings end", 0.5)
 
@@ -133,11 +135,12 @@ def test_a_failing_watch_is_an_error_and_no_change_is_in_force(peers):
             proxy.go()
             proxy.come()
         eventually(lambda: "watch/services" in findings(a, "WatchFailing"), WAIT, "doctor names the watch", 1)
-        eventually(lambda: a.metric(r'starling_findings\{.*code="WatchFailing".*\}'), WAIT, "the metric of the alert", 1)
+        eventually(lambda: a.metric(r'starling_findings\{.*code="WatchFailing".*\}'), WAIT, "the alert's metric", 1)
         manifest = json.loads(a.cli("get", "slice", SLICE, "-o", "json"))
         change = {"apiVersion": "starling.dev/v1alpha1", "kind": "Slice", "metadata": {"name": SLICE},
                   "spec": manifest["spec"] | {"dns": {"ttl": "4s"}}}
-        done = a.cli("apply", "-f", "-", "--yes", "--wait", "--wait-timeout", "5s", stdin=json.dumps(change), check=False)
+        done = a.cli("apply", "-f", "-", "--yes", "--wait", "--wait-timeout", "5s",
+                     stdin=json.dumps(change), check=False)
         assert done.returncode != 0 and "1/2" in done.stdout + done.stderr, done
     finally:
         grant(rules)
@@ -150,7 +153,8 @@ def test_the_cli_takes_no_pod_of_a_team_for_a_peer(peers):
     labels = {"labels": {"app.kubernetes.io/name": "starling", "app.kubernetes.io/component": "peer"}}
 
     def start(namespace, name):
-        create(a, "Pod", namespace, name, labels, spec={"nodeName": "none", "containers": [{"name": "x", "image": "x"}]})
+        create(a, "Pod", namespace, name, labels,
+               spec={"nodeName": "none", "containers": [{"name": "x", "image": "x"}]})
         a.kube.call("PATCH", a.kube.path("Pod", namespace, name) + "/status", {"status": {"phase": "Running"}},
                     "application/merge-patch+json")
 
@@ -163,7 +167,8 @@ def test_the_cli_takes_no_pod_of_a_team_for_a_peer(peers):
         context = json.loads(a.kube.config.text)["current-context"]
         return subprocess.run(
             [clusters.binaries() / "starling", "status", "--context", context, "--kubeconfig", kubeconfigs()[0]],
-            env=os.environ | {"STARLING_CONFIG": str(peers.directory / "none.yaml")}, capture_output=True, text=True).stderr
+            env=os.environ | {"STARLING_CONFIG": str(peers.directory / "none.yaml")},
+            capture_output=True, text=True).stderr
     a.kube.apply("ServiceAccount", NAMESPACE, "default")
     try:
         start(TEAM, "app")

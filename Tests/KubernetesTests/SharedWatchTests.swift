@@ -113,6 +113,14 @@ import Testing
         && !watch.objects.isComplete(.services, in: "ads"))
   }
 
+  @Test func manyUnreadableObjectsLeaveTheTypeCompleteForOthers() {
+    var watch = Watch()
+    watch.list((0..<20).map { Self.object("ads", "s\($0)", Oddity.deep.spec) })
+    #expect(
+      watch.objects.isComplete(.services, in: "shop")
+        && !watch.objects.isComplete(.services, in: "ads"))
+  }
+
   @Test func allTypesShareOneBudget() throws {
     let large = "\"" + String(repeating: "x", count: 10_000) + "\""
     var (first, second) = (Watch(), Watch())

@@ -352,7 +352,7 @@ private struct Watched {
     var world = Watched(limits: .init(objects: 4, bytes: 1 << 20))
     for index in 0..<6 { world.server.write("s\(index)", value: 1) }
     world.handle(.start)
-    #expect(world.machine.store.isTruncated && world.machine.store.count == 4)
+    #expect(world.machine.store.overflowed == ["n"] && world.machine.store.count == 4)
     #expect(world.events.count { if case .overflowed = $0 { true } else { false } } == 1)
   }
 
@@ -364,10 +364,10 @@ private struct Watched {
     world.server.delete("a")
     world.serve()
     world.advance(.seconds(60))
-    #expect(world.machine.store.isTruncated && world.lists == 1)
+    #expect(world.machine.store.overflowed == ["n"] && world.lists == 1)
     world.endWatch(end)
     world.advance(.seconds(30))
-    #expect(world.isEqual && !world.machine.store.isTruncated && world.syncs == 2)
+    #expect(world.isEqual && world.machine.store.overflowed.isEmpty && world.syncs == 2)
   }
 
   @Test func answersToOldRequestsAreIgnored() {

@@ -432,16 +432,17 @@ import Testing
     #expect(requests.allSatisfy { $0.request.body?.count ?? 0 < 16_384 })
   }
 
-  @Test func truncatedStoresDeleteNothing() throws {
+  @Test func aFullStoreKnowsTheNamespaceThatLacksObjects() throws {
     var world = try MCSWorld()
     world.export("web", in: "a")
     world.settle()
     var store = ObjectStore(limits: .init(objects: 0, bytes: 0))
     if let export = world[.serviceExports, "web", in: "a"] { _ = store.put(export, bytes: 1) }
-    #expect(store.isTruncated)
-    #expect(world.objects["a"]?.isComplete(.serviceExports) == true)
+    #expect(store.overflowed == ["shop"])
+    #expect(world.objects["a"]?.isComplete(.serviceExports, in: "shop") == true)
     world.objects["a"]?[.serviceExports] = store
-    #expect(world.objects["a"]?.isComplete(.serviceExports) == false)
+    #expect(world.objects["a"]?.isComplete(.serviceExports, in: "shop") == false)
+    #expect(world.objects["a"]?.isComplete(.serviceExports, in: "pay") == true)
   }
 
   @Test func aTerminatingNamespaceIsLeftAlone() throws {

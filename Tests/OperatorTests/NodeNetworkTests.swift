@@ -148,8 +148,12 @@ import Testing
     world.objects.setServed(.pods, false)
     #expect(world.plan().isEmpty)
     world.objects.setServed(.pods, true)
+    // Only the namespace loses Pods that do not fit.
     world.objects[.pods] = ObjectStore(limits: .init(objects: 1, bytes: 1 << 20))
     for name in ["x", "y"] { world.pod(name, "10.100.0.8", on: "node0") }
+    #expect(!world.plan().isEmpty)
+    world.objects[.nodes] = ObjectStore(limits: .init(objects: 1, bytes: 1 << 20))
+    for number in 0..<2 { world.node("node\(number)", "192.0.2.1\(number)") }
     #expect(world.plan().isEmpty)
   }
 

@@ -1,5 +1,6 @@
 import Base
 import Controller
+import NodeObjects
 import Planning
 import Replication
 import Slices
@@ -86,6 +87,26 @@ import Testing
     for number in 1..<5 { world.remove(.serviceExports, "ads", "media-\(number)") }
     try settle()
     #expect(world.refusals.isEmpty && world.published(by: "a").count == 111)
+  }
+
+  @Test func aGatewayLeavesOutTheImportsOfTheLargestNamespace() throws {
+    let address = IPAddress(v4: 0x0a0b_1001)
+    var part = SlicePart(
+      name: "bench", overlay: .service, cidr: try #require(IPPrefix("10.11.0.0/16")),
+      block: try #require(IPPrefix("10.11.16.0/20")), nodeAddress: address, network: 1,
+      tunnelMTU: 1_400)
+    part.endpoints = [.init(address: address, target: address, ports: [ServicePort(port: 80)])]
+    part.endpoints[0].service = ServiceName(namespace: "shop", name: "web")
+    part.imports = (UInt16(20_000)..<20_100).map { port in
+      var item = SlicePart.Import(
+        port: port, transport: .tcp, targets: [IPEndpoint(address, port: port)], sessions: .init())
+      item.service = ServiceName(namespace: port == 20_099 ? "shop" : "ads", name: "media")
+      return item
+    }
+    var room = NodeRoom()
+    let hasShrunk = room.shrink(
+      NodeNetworkSpec(underlay: address, slices: [part]), by: 2_000, at: "gateway", withdrawn: [])
+    #expect(hasShrunk && room.refused.isEmpty && room.refusedImports.map(\.namespace) == ["ads"])
   }
 
   @Test mutating func nothingIsInForceWhileAWatchFails() throws {

@@ -122,7 +122,7 @@ extension SlicePart.Endpoint {
 }
 
 extension SlicePart.Import {
-  fileprivate var json: JSON {
+  public var json: JSON {
     let members: [String: JSON?] = [
       "service": service.map(JSON.text), "servicePort": servicePort.map { .integer(Int64($0)) },
       "transport": .string(transport.rawValue), "port": .integer(Int64(port)),

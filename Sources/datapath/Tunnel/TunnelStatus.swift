@@ -19,7 +19,7 @@ public struct TunnelStatus: Hashable, Sendable {
   public var isTranslated: Bool?
   /// The TLS 1.3 suite, `TLS_AES_256_GCM_SHA384`; packets are sealed with its AES-256-GCM.
   public var cipher: String?
-  /// `nil` without a session, and from a gateway of an earlier release.
+  /// It is `nil` without a session, and from a gateway of an earlier release.
   public var keyExchange: KeyExchange?
   public var epoch: UInt64?
   public var keyAge: Duration?

@@ -6,7 +6,7 @@ internal import Tunnel
 /// Adds ML-KEM-768 (FIPS 203) to the X25519 of one TLS handshake, so that recorded packets resist a later quantum computer.
 ///
 /// The client's encapsulation key is an extension of its ClientHello, and the server's ciphertext one of EncryptedExtensions.
-/// Both sides sign the transcript (RFC 8446 section 4.4.3), so nobody on the path can remove either. A server of an earlier
+/// Both sides sign the transcript (RFC 8446 section 4.4.3), so an attacker on the path cannot remove either. A server of an earlier
 /// release ignores the extension (section 4.1.2), and the tunnel has X25519 alone.
 ///
 /// OpenSSL has ML-KEM only from 3.5 on. It calls this class under the lock of its `TunnelTLS`.

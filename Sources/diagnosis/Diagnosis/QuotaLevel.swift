@@ -115,7 +115,8 @@ public struct QuotaLevel: Hashable, Sendable {
       guard let store = objects[type] else { return nil }
       var level = QuotaLevel(
         .objects, of: holder, used: store.count, limit: store.limits.objects,
-        isFull: store.isTruncated)
+        isFull: store.isTruncated
+          || (!store.overflowed.isEmpty && store.count > store.limits.objects / 10 * 9))
       level.type = type
       return level
     }

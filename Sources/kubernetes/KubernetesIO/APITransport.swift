@@ -70,11 +70,7 @@ package actor APITransport {
   static let writeTimeout: Duration = .seconds(35)
   static let answerLimit = JSONLimits.page.bytes
 
-  /// The namespace of the kubeconfig's context, or of the Pod.
-  package nonisolated let namespace: String
-
   package init(_ access: ClusterAccess) {
-    namespace = access.namespace
     source = CredentialSource.of(access)
   }
 

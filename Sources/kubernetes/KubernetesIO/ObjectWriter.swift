@@ -21,7 +21,7 @@ package actor ObjectWriter {
 
   /// The reasons why the API server refuses objects that are still to be written; at most 64.
   package private(set) var refusals: [ObjectID: String] = [:]
-  /// All objects that are refused and still to be written.
+  /// The objects that are still to be written, and are refused as invalid or too large.
   package private(set) var refused: Set<ObjectID> = []
 
   package init(
@@ -37,7 +37,7 @@ package actor ObjectWriter {
   }
 
   package func replace(_ actions: [ObjectDiffer.Action]) {
-    if !refused.isEmpty {
+    if !refusals.isEmpty || !refused.isEmpty {
       let wanted = Set(actions.map(\.id))
       refused.formIntersection(wanted)
       refusals = refusals.filter { wanted.contains($0.key) }
@@ -85,7 +85,9 @@ package actor ObjectWriter {
       let isExpected =
         failure.isConflict || failure.isNotFound || failure.isNamespaceTerminating
       if !isExpected, refusals.count < 64 { refusals[action.id] = "\(failure)" }
-      if !isExpected, refused.insert(action.id).inserted { compare() }
+      // etcd's limit arrives as a message with the status 500 or 413 (`ErrGRPCRequestTooLarge` in go.etcd.io/etcd/api).
+      let isUnfit = [413, 422].contains(failure.code) || failure.message.contains("too large")
+      if isUnfit, refused.insert(action.id).inserted { compare() }
       let level: Logger.Level = isExpected ? .debug : .warning
       logger.log(
         level: level, "object refused",

@@ -409,8 +409,9 @@ public struct Operator: Sendable {
   /// Returns true if a request is refused for an existing object that the ClusterRole `edit` can write. A team may have taken
   /// its name, or made it too large. `doctor` reports the refusal.
   private func isBlockedByTeam(_ action: ObjectDiffer.Action) -> Bool {
-    refused.contains(action.id) && objects?[action.id] != nil
-      && [.services, .networkPolicies, services.configuration.exports].contains(action.id.type)
+    guard refused.contains(action.id), let object = objects?[action.id] else { return false }
+    return [.services, services.configuration.exports].contains(action.id.type)
+      || (action.id.type == .networkPolicies && !ObjectDiffer.isOurs(object))
   }
 
   /// Returns true if this peer has not renewed its Lease, and another peer of the cluster can reach the API server.

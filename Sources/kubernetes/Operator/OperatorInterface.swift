@@ -76,7 +76,7 @@ extension Operator {
     case objects(ClusterObjects?, changed: Changes<ObjectID>)
     /// Pass it together with `objects`.
     case leadership(Leadership)
-    /// The objects whose last write the API server has refused. Pass it together with `objects`.
+    /// The objects whose last write the API server has refused as invalid or too large. Pass it together with `objects`.
     case refused(Set<ObjectID>)
     /// The addresses of the names of `Effect.resolve`. Pass it together with `objects`.
     case resolved([String: [IPAddress]])

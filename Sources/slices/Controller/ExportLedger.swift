@@ -18,8 +18,8 @@ struct ExportLedger: Sendable {
   /// After this time a healthy cluster is the better choice.
   static let overlapTime: Duration = .seconds(3)
 
-  /// The time until the next pass, if an address has become free at the end of a pass.
-  private static let retryDelay: Duration = .milliseconds(100)
+  /// The time until the next pass, if an address has become free at the end of a pass, or a namespace is paused.
+  private static let retryDelay: Duration = .milliseconds(500)
 
   private struct Entry: Sendable {
     var slice: String
@@ -64,8 +64,7 @@ struct ExportLedger: Sendable {
   /// The services whose registers have to be compared.
   private var uncompared = Changes<ServiceName>.all
   private var open = OpenWrites()
-  /// The aliases as of the last `writes`, keyed by slice.
-  private var aliases: [String: [ServiceAlias]] = [:]
+  private var aliases = AliasClaims()
   /// See `DataPathReport.refused`.
   private var unfit: [ServiceName: Set<IPAddress>] = [:]
   private var health = HealthLedger()
@@ -87,9 +86,9 @@ struct ExportLedger: Sendable {
   /// The time at which the next withdrawn endpoint stops being served.
   var nextDeadline: Instant { withdrawals.values.map(\.end).reduce(min(caughtUp, retryAt), min) }
 
-  /// The time at which old Pods have to be published as terminating, or the health of an endpoint changes.
+  /// The time at which old Pods have to be published as terminating, the health of an endpoint changes, or an alias is free.
   var nextPublication: Instant {
-    min(overlapEnds.values.min() ?? .distantFuture, health.nextDeadline)
+    min(overlapEnds.values.min() ?? .distantFuture, health.nextDeadline, aliases.nextDeadline)
   }
 
   /// Returns the allocators if they changed since the last call.
@@ -170,13 +169,19 @@ struct ExportLedger: Sendable {
     }
     for slice in allocators.keys.sorted() {
       let prefix = view.slices[slice]?.network?.ipv6Cidr
-      allocators[slice]?.forgetReleased { [withdrawals] address in
-        [address, prefix?.embedding(address) ?? address].contains {
-          withdrawals[$0] != nil || reserved.contains($0)
-        }
+      func forms(_ address: IPAddress) -> [IPAddress] {
+        [address, prefix?.embedding(address) ?? address]
+      }
+      allocators[slice]?.forgetReleased { [withdrawals] in
+        forms($0).contains { withdrawals[$0] != nil || reserved.contains($0) }
+      }
+      allocators[slice]?.endWithdrawals { [withdrawals] in
+        forms($0).contains { withdrawals[$0] != nil }
       }
     }
-    retryAt = unplaced.keys.contains(where: hasRoom) ? now + Self.retryDelay : .distantFuture
+    let isPaused = !unplaced.isEmpty && allocators.values.contains { $0.paused != nil }
+    retryAt =
+      isPaused || unplaced.keys.contains(where: hasRoom) ? now + Self.retryDelay : .distantFuture
     uncompared.formUnion(local.compared)
     return .only(touched)
   }
@@ -440,7 +445,10 @@ struct ExportLedger: Sendable {
     let oldUnfit = exchange(&unfit, with: report.refused)
     uncompared.formUnion(
       .only(Set(oldUnfit.keys).union(unfit.keys).filter { oldUnfit[$0] != unfit[$0] }))
-    uncompared.formUnion(.only(servicesWithOtherAliases(view)))
+    if case let names = aliases.follow(view, now: now.instant), !names.isEmpty {
+      uncompared.formUnion(
+        .only(Set(entries.filter { !names.isDisjoint(with: $0.value.export.aliases) }.keys)))
+    }
     for (service, end) in overlapEnds where end <= now.instant {
       overlapEnds[service] = .distantFuture
       uncompared.formUnion(.only([service]))
@@ -452,6 +460,7 @@ struct ExportLedger: Sendable {
     for service in services.elements(or: Set(entries.keys)) {
       guard let entry = entries[service] else { continue }
       var export = publishable(entry, view, now: now.instant)
+      aliases.apply(to: &export, in: entry.slice)
       health.judge(&export, in: view.slices[entry.slice], now: now.instant)
       exports[entry.slice, default: []].append(export)
     }
@@ -459,16 +468,6 @@ struct ExportLedger: Sendable {
     let writes = ServiceExportReconciler.writes(
       exports, view, cluster: cluster, only: services, observed: source, now: now.wall)
     return open.completing(writes, of: services, view, source)
-  }
-
-  /// Returns the exported services that have gained or lost an alias, or wait for one that is free now.
-  private mutating func servicesWithOtherAliases(_ view: ClustersetView) -> Set<ServiceName> {
-    let current = view.slices.mapValues(\.aliases)
-    let old = exchange(&aliases, with: current)
-    guard old != current else { return [] }
-    let names = Set(
-      Set(old.values.joined()).symmetricDifference(current.values.joined()).map(\.name))
-    return Set(entries.filter { !names.isDisjoint(with: $0.value.export.aliases) }.keys)
   }
 
   private mutating func publishable(_ entry: Entry, _ view: ClustersetView, now: Instant)

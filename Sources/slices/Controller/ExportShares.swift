@@ -32,7 +32,10 @@ struct ExportShares: Sendable {
     for name in compared.elements(or: Set(bytes.services).union(wanted.keys)) {
       let export = wanted[name]?.export
       let published = export.flatMap { view.slices[$0.slice]?.service(name)?.export(of: cluster) }
-      let created = export?.traits.createdMilliseconds ?? published?.createdMilliseconds ?? .max
+      // A service that holds an alias is the last of its namespace to be refused, because another could take the alias.
+      let created =
+        published?.aliases.isEmpty == false
+        ? 0 : export?.traits.createdMilliseconds ?? published?.createdMilliseconds ?? .max
       for slice in Set(counts.keys).union([export?.slice].compactMap { $0 }) {
         counts[slice, default: SharedRoom()].claim(
           slice == export?.slice ? 1 : 0, for: name, created: created)

@@ -1,4 +1,5 @@
 internal import Base
+internal import Foundation
 internal import Host
 package import Kubernetes
 package import KubernetesIO
@@ -76,7 +77,7 @@ package enum KubernetesPeer {
   }
 
   /// Returns the Pods of the peers. Helm can install them in any namespace, and any team can give a Pod their labels. So the
-  /// namespace is that of their ClusterRoleBinding. A user who cannot read it names another namespace in the kubeconfig.
+  /// namespace is that of their ClusterRoleBinding. A user who cannot read it names another namespace in the environment.
   private static func find(_ transport: APITransport, _ address: PeerAddress) async throws
     -> [KubernetesObject]
   {
@@ -84,14 +85,25 @@ package enum KubernetesPeer {
     let binding = try await send(APIRequest(.get, path: path), transport, address)
     let subjects = (try? JSON(parsing: binding.body))?["subjects"]?.array ?? []
     let bound = subjects.first { $0["kind"] == "ServiceAccount" }?["namespace"]?.string
-    let pods = try await list(transport, namespace: bound ?? namespace, address)
-    guard pods.isEmpty, binding.status == 403 else { return pods }
-    let chosen = try? await list(transport, namespace: transport.namespace, address)
-    if let chosen, !chosen.isEmpty { return chosen }
+    let variable = "STARLING_KUBERNETES_NAMESPACE"
+    let named = ProcessInfo.processInfo.environment[variable].flatMap { $0.isEmpty ? nil : $0 }
+    let advice =
+      bound == nil && named == nil && binding.status == 403
+      ? " If Starling is installed in another namespace, set \(variable) to it." : ""
+    let home = bound ?? named ?? namespace
+    let response = try await send(
+      .list(.pods, namespace: home, labelSelector: labels, limit: 100), transport, address)
+    guard response.isSuccess, let pods = ObjectPage(response.body)?.objects else {
+      throw AdminError(
+        .failed, "\(address): the API server does not list Pods: \(response.failure)",
+        fix: response.status == 401
+          ? KubeconfigAdvice.unauthorized(context: context(address))
+          : "Your user needs the Role starling-reader in \(home), to list Pods and to forward the peers' ports.\(advice)"
+      )
+    }
+    guard pods.isEmpty, !advice.isEmpty else { return pods }
     throw AdminError(
-      .unreachable, "\(address): no peer runs in the namespace \(namespace)",
-      fix:
-        "If Starling is installed in another namespace, name it: kubectl config set-context \(context(address).isEmpty ? "--current" : context(address)) --namespace NAMESPACE"
+      .unreachable, "\(address): no peer runs in this cluster", fix: "\(home) has no peer.\(advice)"
     )
   }
 
@@ -103,22 +115,6 @@ package enum KubernetesPeer {
     } catch {
       throw KubeconfigAdvice.failed("\(address)", error, context: context(address))
     }
-  }
-
-  private static func list(
-    _ transport: APITransport, namespace: String, _ address: PeerAddress
-  ) async throws -> [KubernetesObject] {
-    let response = try await send(
-      .list(.pods, namespace: namespace, labelSelector: labels, limit: 100), transport, address)
-    guard response.isSuccess, let page = ObjectPage(response.body) else {
-      throw AdminError(
-        .failed, "\(address): the API server does not list Pods: \(response.failure)",
-        fix: response.status == 401
-          ? KubeconfigAdvice.unauthorized(context: context(address))
-          : "Your user needs the Role starling-reader in \(Self.namespace), to list Pods and to forward the peers' ports."
-      )
-    }
-    return page.objects
   }
 
   /// Leads to a peer's port for the time of `body`, which receives a Unix socket.

@@ -36,12 +36,12 @@ public enum ObjectNames {
   public static let gatewayComponent = "gateway"
   /// The label with a Pod's program, and its value for node agents.
   public static let program = "app.kubernetes.io/name"
-  /// On an object in the peers' namespace: the namespace of the service for which it was made.
+  /// The label of an object in the peers' namespace that names the namespace of its service.
   public static let importNamespace = "starling.dev/import-namespace"
   public static let agentProgram = "starling-node"
   /// The label of the node agents' Pods in the releases whose feeds read NodeTables.
   public static let readsTables = "starling.dev/reads-tables"
-  /// With the value `false` on the node agents' Pods: they do not mount the CNI directories.
+  /// The label of the node agents' Pods that is `false` if they do not mount the CNI directories.
   public static let cniPlugin = "starling.dev/cni-plugin"
   /// The annotation of the peers' namespace by which a rollback asks for the copied fields of NodeNetworks.
   public static let nodeCopies = "starling.dev/node-copies"

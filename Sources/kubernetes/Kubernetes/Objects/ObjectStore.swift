@@ -59,10 +59,8 @@ public struct ObjectStore: Sendable {
   /// The objects, ascending by key.
   public var objects: [KubernetesObject] { keys.compactMap { entries[$0]?.object } }
 
-  /// True if objects did not fit, and no namespace has all of its objects.
-  public var isTruncated: Bool {
-    !overflowed.isEmpty && usage.count <= overflowed.count && overflowed.isSuperset(of: usage.keys)
-  }
+  /// True if cluster-scoped objects did not fit.
+  public var isTruncated: Bool { overflowed.contains("") }
 
   /// Stores an object. If the object does not fit, removes its old version and marks its namespace as overflowed.
   ///

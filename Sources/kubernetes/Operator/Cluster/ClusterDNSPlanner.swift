@@ -53,7 +53,7 @@ public enum ClusterDNSPlanner {
     _ objects: ClusterObjects
   ) -> [ObjectDiffer.Action] {
     // The Services of the name servers may be among the missed objects.
-    guard objects[.services]?.isTruncated != true else { return [] }
+    guard !servers.isEmpty || objects[.services]?.overflowed.isEmpty != false else { return [] }
     let main = Adapter.coredns.rawValue
     // Beside kube-dns a cache copies the stub domains into its Corefile, and would then have our zones twice
     // (`updateCorefile` in kubernetes/dns, cmd/node-cache).

@@ -134,7 +134,11 @@ public struct GatewayWorkloads: Sendable {
 
   /// Returns the outstanding requests. `objects` has to include the Secrets of all possible replicas.
   public func actions(_ wanted: Wanted, _ objects: ClusterObjects) -> [ObjectDiffer.Action] {
-    guard Self.made.allSatisfy({ objects.isServed($0) && objects.isComplete($0) }) else {
+    guard
+      Self.made.allSatisfy({
+        objects.isServed($0) && objects.isComplete($0, in: configuration.namespace)
+      })
+    else {
       return []
     }
     let made = Self.made.flatMap { type in

@@ -244,7 +244,16 @@ public struct NodeNetworkPlanner: Sendable {
     var out: Set<EventRecorder.Statement> = []
     for slice in layout.slices {
       guard let object = objects[ObjectID(.slices, ObjectKey(name: slice.name))] else { continue }
-      for (text, isWarning) in path.notes(about: slice, in: layout) + probes.notes {
+      let unfit = room.refusedImports.filter { layout.namespaces[$0.namespace] == slice.name }.min()
+      let lack = unfit.map {
+        [
+          (
+            text: "the gateways have no room for all ports of imports, such as \($0)",
+            isWarning: true
+          )
+        ]
+      }
+      for (text, isWarning) in path.notes(about: slice, in: layout) + probes.notes + (lack ?? []) {
         out.insert(
           .init(object, .slices, isWarning: isWarning, reason: "DataPathLimited", note: text))
       }
@@ -269,14 +278,17 @@ public struct NodeNetworkPlanner: Sendable {
   private mutating func planPlace(_ place: String, _ pass: NodePass) {
     let id = ObjectID(.nodeNetworks, ObjectKey(name: place))
     room.forget(place)
-    var (spec, json): (NodeNetworkSpec?, JSON?)
-    repeat {
+    var spec = self.spec(of: place, pass)
+    var json = spec?.json
+    while let large = spec, let size = json?.bytes.count, size > NodeRoom.limit {
+      let hasShrunk = room.shrink(
+        large, by: size - NodeRoom.limit, at: place, withdrawn: pass.plan.withdrawnEndpoints)
+      // If the callers alone are too many, no export has to suffer.
+      guard hasShrunk || room.forget(place) else { break }
       spec = self.spec(of: place, pass)
       json = spec?.json
-    } while spec.map({
-      room.shrink(
-        $0, size: json?.bytes.count ?? 0, at: place, withdrawn: pass.plan.withdrawnEndpoints)
-    }) == true
+      if !hasShrunk { break }
+    }
     let desired = json.map {
       DesiredObject(.nodeNetworks, id.key, ["spec": $0], owner: path.owner(of: id.key))
     }
@@ -388,6 +400,7 @@ public struct NodeNetworkPlanner: Sendable {
     if let old = inheritedFilters.parts[place]?[slice.name] { part.access?.addOutbound(of: old) }
     part.expectsSources = !named.waiting.isEmpty || callers.contains(where: \.pod.addresses.isEmpty)
     path.complete(&part, at: place)
+    part.imports?.removeAll { [room] in !room.hasRoom(for: $0, at: place) }
     return part
   }
 

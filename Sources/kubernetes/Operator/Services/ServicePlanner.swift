@@ -154,7 +154,7 @@ struct ServicePlanner: Sendable {
     var services: LocalServices
     /// The services that were examined.
     var only: Set<ServiceName>
-    /// False if a store is truncated. A missing object may then still exist, so no export may be withdrawn.
+    /// False if the store of Namespaces is truncated. A missing one may then still exist, so no export may be withdrawn.
     var mayWithdraw: Bool
   }
 

@@ -61,6 +61,10 @@ public struct AddressAllocator: Hashable, Sendable {
   private var held: [String: Int] = [:]
   /// The most addresses that one namespace gets; `nil` while all endpoints fit.
   private var share: Int?
+  /// The namespace that gets no address until a smaller one has got those that it has released.
+  public private(set) var paused: String?
+  /// The namespaces of the released addresses that nodes still serve. In another namespace, their clients would reach the wrong Pod.
+  private var withdrawn: [IPAddress: String] = [:]
   /// The last keys of released addresses that clients may still use. Other keys get such an address only in a full block.
   private var released: [IPAddress: Key] = [:]
   /// The endpoints with a hostname that are gone. Their addresses stay in `released`, for the Pods that replace them.
@@ -176,8 +180,7 @@ public struct AddressAllocator: Hashable, Sendable {
         for step in 1...count {
           let place = first + (offset + step) % count
           if let address = block.address(at: UInt128(place)), let last = released[address],
-            last != key,
-            !takesReleased || isBarred(address, of: last, for: key.namespace)
+            last != key, !takesReleased || isBarred(address, for: key.namespace)
           {
             continue
           }
@@ -197,24 +200,22 @@ public struct AddressAllocator: Hashable, Sendable {
   }
 
   private mutating func assign(_ address: IPAddress, to key: Key) {
-    (allocations[key], holders[address]) = (address, key)
+    (allocations[key], holders[address], withdrawn[address]) = (address, key, nil)
     if let namespace = key.namespace { held[namespace, default: 0] += 1 }
   }
 
-  /// Returns true if the clients of another namespace may still call a released address. They would reach this one's Pod.
-  private func isBarred(_ address: IPAddress, of last: Key, for namespace: String?) -> Bool {
-    namespace != nil && last.namespace != nil && last.namespace != namespace
-      && absent[last]?.address != address
+  private func isBarred(_ address: IPAddress, for namespace: String?) -> Bool {
+    namespace != nil && withdrawn[address] ?? namespace != namespace
   }
 
   /// Returns true if another endpoint of a namespace, or another node (`nil`), gets an address now.
   public func hasRoom(for namespace: String?) -> Bool {
-    if let namespace, let share, held[namespace, default: 0] >= share { return false }
-    return free > released.count
-      || free > released.count { holders[$0] == nil && isBarred($0, of: $1, for: namespace) }
+    guard let namespace else { return free > 0 }
+    guard namespace != paused, held[namespace, default: 0] < share ?? .max else { return false }
+    return free > withdrawn.count || free > withdrawn.values.count { $0 != namespace }
   }
 
-  /// Limits the largest namespaces if not all endpoints fit, and releases their addresses beyond that limit.
+  /// Limits the largest namespaces if not all endpoints fit, and releases as many of their addresses as the others wait for.
   ///
   /// - Parameters:
   ///   - waiting: the number of endpoints without an address, for each namespace that exports a service.
@@ -222,24 +223,41 @@ public struct AddressAllocator: Hashable, Sendable {
   /// - Returns: the services that have lost addresses.
   mutating func divide(waiting: [String: Int], nodes: Int) -> Set<ServiceName> {
     let demands = held.merging(waiting, uniquingKeysWith: +)
-    let room = free + held.values.reduce(0, +) - nodes
-    share = FairShare.limit(for: demands.values, in: room)
-    guard share != nil else { return [] }
-    // A namespace that is alone keeps what it has, also if a node waits.
-    guard demands.count > 1 else {
-      share = nil
-      return []
+    // The nodes count as one more namespace, so they displace no smaller one.
+    let placed = allocations.count - held.values.reduce(0, +)
+    let forNodes =
+      FairShare.limit(for: Array(demands.values) + [placed + nodes], in: capacity) ?? .max
+    let room = capacity - max(placed, min(placed + nodes, forNodes))
+    let spare = demands.count > 1 ? max(1, capacity / Self.headroom) : 0
+    let fits = demands.values.reduce(0, +) <= room
+    share = fits ? nil : FairShare.limit(for: demands.values, in: room - spare).map { max(1, $0) }
+    let granted = demands.mapValues { min($0, share ?? .max) }.merging(held, uniquingKeysWith: max)
+    let most = FairShare.limit(for: granted.values, in: room) ?? .max
+    let displaced = Set(held.keys.flatMap { releaseSurplus(of: $0, above: most) })
+    pauseLargest(for: granted.mapValues { min($0, most) })
+    return displaced
+  }
+
+  /// A namespace that keeps replacing its endpoints would otherwise keep all free addresses withdrawn.
+  private mutating func pauseLargest(for demands: [String: Int]) {
+    let own = withdrawn.values.reduce(into: [String: Int]()) { $0[$1, default: 0] += 1 }
+    paused = nil
+    guard let (size, name) = own.map({ ($0.value + held[$0.key, default: 0], $0.key) }).max(by: <)
+    else { return }
+    func need(_ namespace: String) -> Int {
+      demands[namespace, default: 0] - held[namespace, default: 0]
     }
-    let spare = max(1, capacity / Self.headroom)
-    share = FairShare.limit(for: demands.values, in: room - spare).map { max(1, $0) }
-    return Set(held.keys.flatMap { releaseSurplus(of: $0) })
+    let left = max(0, free - withdrawn.count - need(name))
+    if demands.contains(where: {
+      $0.key != name && $0.value < size && need($0.key) > left + own[$0.key, default: 0]
+    }) {
+      paused = name
+    }
   }
 
   /// The services with the most endpoints lose addresses first.
-  private mutating func releaseSurplus(of namespace: String) -> Set<ServiceName> {
-    guard let share, case let surplus = held[namespace, default: 0] - share, surplus > 0 else {
-      return []
-    }
+  private mutating func releaseSurplus(of namespace: String, above most: Int) -> Set<ServiceName> {
+    guard held[namespace, default: 0] > most else { return [] }
     var counts: [ServiceName: Int] = [:]
     var ranked: [(turn: Int, service: ServiceName, key: Key)] = []
     for key in allocations.keys.filter({ $0.namespace == namespace }).sorted() {
@@ -247,12 +265,16 @@ public struct AddressAllocator: Hashable, Sendable {
       counts[service, default: 0] += 1
       ranked.append((counts[service, default: 0], service, key))
     }
-    let gone = ranked.sorted { ($0.turn, $0.service) < ($1.turn, $1.service) }.suffix(surplus)
-    for (_, _, key) in gone {
-      if let address = allocations[key] { released[address] = key }
-      release(key)
-    }
+    let gone = ranked.sorted { ($0.turn, $0.service) < ($1.turn, $1.service) }.dropFirst(most)
+    for (_, _, key) in gone { withdraw(key) }
     return Set(gone.map(\.service))
+  }
+
+  private mutating func withdraw(_ key: Key) {
+    if let address = allocations[key] {
+      (released[address], withdrawn[address]) = (key, key.namespace)
+    }
+    release(key)
   }
 
   /// Takes over what was written elsewhere, such as by the peer that acted before: the key has that
@@ -273,6 +295,7 @@ public struct AddressAllocator: Hashable, Sendable {
   public mutating func reserve(_ address: IPAddress, for key: Key) {
     guard isUsable(address), released[address] == nil else { return }
     released[address] = key
+    if holders[address] == nil { withdrawn[address] = key.namespace }
     if key.isNamed, allocations[key] == nil {
       absent[key] = Absence(address: address, order: nextOrder)
     }
@@ -300,12 +323,16 @@ public struct AddressAllocator: Hashable, Sendable {
     }
     let order = nextOrder
     for key in gone {
-      if let address = allocations[key] {
-        released[address] = key
-        if key.isNamed { absent[key] = Absence(address: address, order: order) }
+      if key.isNamed, let address = allocations[key] {
+        absent[key] = Absence(address: address, order: order)
       }
-      release(key)
+      withdraw(key)
     }
+  }
+
+  /// Lets other namespaces have the released addresses of a full block, except those that nodes still serve.
+  public mutating func endWithdrawals(except isServed: (IPAddress) -> Bool) {
+    withdrawn = withdrawn.filter { isUsable($0.key) && isServed($0.key) }
   }
 
   /// Lets any key have the addresses that `releaseEndpoints` gave up, except those that are still in use, and those of
@@ -318,6 +345,7 @@ public struct AddressAllocator: Hashable, Sendable {
       }
       for (key, _) in oldest.prefix(surplus) { absent[key] = nil }
     }
+    endWithdrawals(except: isInUse)
     released = released.filter { [absent] in isInUse($0.key) || absent[$0.value]?.address == $0.key
     }
   }

@@ -1,6 +1,6 @@
 /// Divides limited room by max-min fairness: small demands are met in full, and large ones get equal parts of the rest.
 public enum FairShare {
-  /// Returns the most that one party gets; `nil` if all demands fit.
+  /// Returns the limit of each party; `nil` if all demands fit.
   public static func limit(for demands: some Sequence<Int>, in room: Int) -> Int? {
     var (room, sorted) = (max(0, room), demands.sorted()[...])
     while let least = sorted.first {

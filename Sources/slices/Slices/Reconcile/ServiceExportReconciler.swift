@@ -19,7 +19,7 @@ public enum ServiceExportReconciler {
     public init() {}
   }
 
-  /// What has no address in one slice, apart from the services that are being planned.
+  /// The endpoints and nodes without an address in one slice, apart from the services that are being planned.
   public struct Waiting: Sendable {
     /// The number of endpoints, for each namespace that exports a service.
     public var endpoints: [String: Int] = [:]
@@ -306,7 +306,6 @@ private struct ExportWriter<Source: RegisterSource> {
           old?["created"]?.integer.flatMap { UInt64(exactly: $0) } ?? now
       }
       export.after = predecessors(of: export, old)
-      deferAliases(of: &export)
       put(path, old, export.value)
       wanted.insert(path)
       writeShards(of: export, &wanted)
@@ -314,16 +313,6 @@ private struct ExportWriter<Source: RegisterSource> {
     for path in present(services) where !wanted.contains(path) {
       writes.append(RegisterWrite(scope: scope, path: path, value: nil))
     }
-  }
-
-  /// An alias that another service holds is not claimed until it is free, so that importers of all releases leave it to its holder.
-  private func deferAliases(of export: inout ServiceExport) {
-    guard !export.aliases.isEmpty else { return }
-    let (own, service) = (Set(export.aliases), export.service)
-    let taken = Set(
-      view.aliases.filter { own.contains($0.name) && $0.service != service }.map(\.name))
-    export.waitingAliases = export.aliases.filter(taken.contains)
-    export.aliases.removeAll(where: taken.contains)
   }
 
   /// Decided once, when the export begins: what others say later cannot put them before it.

@@ -18,14 +18,14 @@ public struct JSONSpan: Sendable {
   /// The value, if it is a string.
   public var string: String? { bytes.first == UInt8(ascii: "\"") ? (try? parse())?.string : nil }
 
-  /// The items of an array; `nil` if this is no array, or its end is missing.
+  /// The items of an array; `nil` if this is not an array, or its end is missing.
   public var items: [JSONSpan]? {
     var out: [JSONSpan] = []
     let isWhole = split(UInt8(ascii: "["), UInt8(ascii: "]")) { out.append($0) }
     return isWhole ? out : nil
   }
 
-  /// Returns those members of an object that have one of these names. It is empty if this is no object, or its end is missing.
+  /// Returns those members of an object that have one of these names. It is empty if this is not an object, or its end is missing.
   public func members(_ names: Set<String>) -> [String: JSONSpan] {
     var out: [String: JSONSpan] = [:]
     var (name, isName) = (String?.none, true)
