@@ -27,7 +27,7 @@ class Difference(typing.NamedTuple):
     """A glob for `platform/stage/entry`, such as `kubernetes/*/a: NodeNetwork *`."""
     old: str
     """A regular expression for the recorded text. An entry that is absent has the empty text."""
-    new: str
+    new: str | typing.Callable[[re.Match], str]
     reason: str
 
 
@@ -48,6 +48,24 @@ starling doctor, outcome: warning,
   title: the endpoints of \\1 answer probes}
 """
 FLOW_TABLE = (golden_files.FOLDER / "flow-table.txt").read_text()
+BY_SLICE_ADDRESS = "a rule for one service opens no other at the same real address"
+UNPRIVILEGED = "only a gateway's init container is privileged"
+
+
+def with_key_exchange(match):
+    return golden.text([tunnel | {"keyExchange": "X25519+ML-KEM-768"} for tunnel in yaml.safe_load(match[0])], {})
+
+
+def with_init_container(match):
+    deployment = yaml.safe_load(match[0])
+    pod = deployment["spec"]["template"]["spec"]
+    gateway, node, _ = pod["containers"]
+    pod["initContainers"] = [{"name": "setup", "image": node["image"], "securityContext": node["securityContext"],
+                              "command": ["starling-node", "--prepare-gateway"]}]
+    capabilities = {"add": ["NET_ADMIN", "NET_RAW"], "drop": ["ALL"]}
+    node["securityContext"] = gateway["securityContext"] | {"capabilities": capabilities}
+    return golden.text(deployment, {})
+
 
 INTENDED: list[Difference] = [
     Difference("kubernetes/*/*: ServiceImport shop/cache", "starling.dev/applied:",
@@ -111,6 +129,17 @@ INTENDED: list[Difference] = [
     *(Difference("standalone/*/GET /v1/explain?name=*", rf"\n  {before}: ", rf"\n  {field}\g<0>",
                  "a new field of the target")
       for field, before in [("hostNamespace: ''", "isUDP"), ("sourceRanges: []", "sources")]),
+    Difference("standalone/*/GET /v1/tunnels", r"(?s)\A.*cipher.*", with_key_exchange, "a new field of tunnels"),
+    Difference("standalone/*/GET /v1/status", r"tunnels: \{(configured: \d), (established: \d)\}",
+               r"tunnels:\n  classical: []\n  \1\n  \2", "the status names the tunnels without ML-KEM"),
+    *(Difference("standalone/*/nft table inet starling", old, new, BY_SLICE_ADDRESS) for old, new in [
+        (r"dnat (ip daddr [^\n]*@(?:open|portless)-)", r"dnat ct original \1"),
+        *((rf"10\.100\.0\.{real}( \. tcp)", rf"10.11.{address}\1")
+          for real, address in [(10, "4.129"), (11, "7.91"), (12, "9.38")])]),
+    Difference("kubernetes/*/*: Deployment */starling-gateway-*", r"(?s)\A.+", with_init_container, UNPRIVILEGED),
+    *(Difference("kubernetes/*/*: Deployment */starling-gateway-*", old, new, UNPRIVILEGED) for old, new in [
+        ("9691fead28117a27", "3828fe5c748d83e0"), ("d76a7accc713406f", "753ac9c258b21538"),
+        ("ca5223767fdbd3eb", "c21386c270963222")]),
 ]
 
 # The file of each stage, and the scenario's method that leads to it.
