@@ -72,7 +72,8 @@ import Testing
     #expect(most <= 64)
     #expect(Self.statuses(machine.network, of: 0).allSatisfy { $0.state == .established })
     let callers = (1...100).flatMap { Self.statuses(machine.network, of: $0) }
-    #expect(callers.allSatisfy { $0.handshakes == 1 && $0.failedHandshakes == 0 })
+    let failed = callers.enumerated().filter { $1.handshakes != 1 || $1.failedHandshakes > 0 }
+    #expect(failed.map { "\($0) \($1.handshakes) \($1.failedHandshakes)" } == [])
   }
 
   /// Of the others, one answers only hellos in each of its slices, and one nothing.

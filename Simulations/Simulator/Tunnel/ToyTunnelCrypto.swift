@@ -163,15 +163,15 @@ final class ToyTLS: Sendable {
     case (.client, 0):
       state.step = 1
       state.clientRandom = ToyCrypto.random(32, &state.generator)
-      return progress(message(state.clientRandom, name: "", size: 300))
+      return progress(message(state.clientRandom, name: "", size: 1_500))
     case (.server, 0):
-      guard let (random, _) = parse(&state.buffer, 300) else { return progress([]) }
+      guard let (random, _) = parse(&state.buffer, 1_500) else { return progress([]) }
       state.step = 1
       state.clientRandom = random
       state.serverRandom = ToyCrypto.random(32, &state.generator)
-      return progress(message(state.serverRandom, name: state.own, size: 1_700))
+      return progress(message(state.serverRandom, name: state.own, size: 2_000))
     case (.client, 1):
-      guard let (random, name) = parse(&state.buffer, 1_700) else { return progress([]) }
+      guard let (random, name) = parse(&state.buffer, 2_000) else { return progress([]) }
       guard name == state.expected else { return failed("the certificate names \(name)") }
       state.step = 2
       state.serverRandom = random

@@ -19,6 +19,10 @@ struct FlightStream: Sendable {
   private var resendAt: Instant?
   private var sentAt: Instant?
   private var resends = 0
+  /// True from a resend of only the first piece until its acknowledgement.
+  private var hasHeldRest = false
+  /// True from that acknowledgement until the other pieces are sent again.
+  private var isRestDue = false
   /// The size of pieces by the number of resends. A path may drop large datagrams.
   private static let sizes = [TunnelLimits.fragment, TunnelLimits.fragment, 400, 128]
   /// Least time between two sendings that the far side asks for.
@@ -61,7 +65,9 @@ struct FlightStream: Sendable {
   ) -> [UInt8] {
     if theirs > acknowledged, theirs <= sent {
       acknowledged = theirs
-      resendAt = isDelivered ? nil : now + delay
+      isRestDue = !isDelivered && (hasHeldRest || isRestDue)
+      hasHeldRest = false
+      resendAt = isDelivered ? nil : now + (isRestDue ? Self.hurryAfter : delay)
     }
     guard !bytes.isEmpty else { return [] }
     owesAcknowledgement = true
@@ -96,12 +102,15 @@ struct FlightStream: Sendable {
     if isDelivered { owesAcknowledgement = true } else { resendAt = now }
   }
 
-  /// What to send now: what was not sent yet, all that is unacknowledged when its time has come, or
+  /// What to send now: what was not sent yet, what is unacknowledged when its time has come, or
   /// an acknowledgement alone.
   mutating func datagrams(now: Instant) -> [(offset: Int, bytes: [UInt8])] {
     var from = sent
-    if let due = resendAt, due <= now {
+    let isResend = resendAt.map { $0 <= now } ?? false
+    if isResend {
       from = acknowledged
+    }
+    if isResend, !isRestDue {
       delay = min(delay * 2, delayMost)
       resends = min(resends + 1, Self.sizes.count - 1)
     }
@@ -110,6 +119,11 @@ struct FlightStream: Sendable {
       let end = min(from + Self.sizes[resends], outgoing.count)
       pieces.append((from, Array(outgoing[from..<end])))
       from = end
+    }
+    // A silent far side may be overloaded, so it gets only the first piece again, and the rest once it has acknowledged that.
+    // The piece goes twice, because a path that drops every n-th datagram could drop it in each round.
+    if isResend, !exchange(&isRestDue, with: false), pieces.count > 1, sent == outgoing.count {
+      (pieces, hasHeldRest) = ([pieces[0], pieces[0]], true)
     }
     if !pieces.isEmpty {
       sent = outgoing.count
