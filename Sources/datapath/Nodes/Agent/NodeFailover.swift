@@ -136,13 +136,17 @@ public struct NodeFailover: Hashable, Sendable {
 
   // MARK: The kernel
 
+  /// The mark of a connection that this table has redirected. It has dialled another slice address than its target's.
+  static let mark = 83
+
   /// The table for the agent's namespace. `RetryRules` sets the hop limit.
   var table: TextTable {
     var table = TextTable("starling-failover")
     guard !redirections.isEmpty else { return table }
     var jumps: [IPAddress.Family: [String]] = [:]
     for (number, item) in redirections.enumerated() {
-      table.chains.append(TextTable.Chain("to-\(number)", rules: item.choice.mapRules))
+      table.chains.append(
+        TextTable.Chain("to-\(number)", rules: ["ct mark set \(Self.mark)"] + item.choice.mapRules))
       let transport = item.choice.transport.rawValue.lowercased()
       jumps[item.choice.family, default: []] += item.silent.map {
         "\($0.address) . \(transport) . \($0.port) : goto to-\(number)"

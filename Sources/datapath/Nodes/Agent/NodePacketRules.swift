@@ -51,7 +51,7 @@ public enum NodePacketRules {
         postrouting += members.translation(
           "ct original \(slice.family.nftName) daddr \(slice.cidr)")
         postrouting += source(slice)
-        forward += waiting(slice, attachments)
+        forward += waiting(slice, attachments) + [redirected(slice)]
         if slice.overlay == .service {
           chains.append(Chain("arriving-\(slice.key)", rules: arriving(slice)))
           forward.append("\(match)iifname \"\(slice.device)\" goto arriving-\(slice.key)")
@@ -184,6 +184,13 @@ public enum NodePacketRules {
     attachments.filter {
       $0.slice == slice.key && slice.waiting.contains("\($0.namespace)/\($0.pod)")
     }.map { "iifname \"\($0.id.device)\" ct state new drop" }.sorted()
+  }
+
+  /// Accepts a member's call that `NodeFailover` has redirected to an endpoint of this node.
+  private static func redirected(_ slice: SlicePart) -> String {
+    let ip = slice.family.nftName
+    return "iifname \"\(agentLink)\" ct mark \(NodeFailover.mark) \(ip) saddr @src-\(slice.key) "
+      + "ct original \(ip) daddr \(slice.cidr) oifname \"\(agentLink)\" accept"
   }
 
   /// What comes from the node's own network has no address in the slice but the node's.
