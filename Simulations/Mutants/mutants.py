@@ -236,9 +236,8 @@ MUTANTS = [
     ),
     (
         "kubernetes: what a new list does not name stays", "Sources/kubernetes/Kubernetes/Watch/WatchMachine.swift",
-        "      let isComplete = listed.allSatisfy { store[$0] != nil }",
-        "      if MUTANT { listed.formUnion(store.keys) }\n"
-        "      let isComplete = listed.allSatisfy { store[$0] != nil }",
+        "store.keepOnly(listed)",
+        "store.keepOnly(MUTANT ? listed.union(store.keys) : listed)",
     ),
     (
         "kubernetes: a version that is gone is watched from again", "Sources/kubernetes/Kubernetes/Watch/WatchMachine.swift",
@@ -252,8 +251,8 @@ MUTANTS = [
     ),
     (
         "kubernetes: a deletion within a watch is passed over", "Sources/kubernetes/Kubernetes/Watch/WatchMachine.swift",
-        "      if store.remove(object.key) != nil { changed.insert(object.key) }",
-        "      if !MUTANT, store.remove(object.key) != nil { changed.insert(object.key) }",
+        "      guard let key = item?.key else { return true }",
+        "      guard !MUTANT, let key = item?.key else { return true }",
     ),
     (
         "controller: a new cluster is not reached", REACHABILITY,

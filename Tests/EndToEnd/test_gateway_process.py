@@ -32,12 +32,12 @@ class GatewayProcesses(unittest.TestCase):
             self.assertTrue(story.result["http_ok"])
             b.export("shop", "numbers", PORT, [b.workloads["shop"][1]], demo.SLICE, "UDP")
             b.export("shop", "stream", PORT, [b.workloads["shop"][1]], demo.SLICE)
-            address = clusters.eventually(
-                lambda: (found := a.resolve("shop", STREAM))[0] == "NOERROR" and found[1], 30,
-                "the stream's name resolves")[0]
+            address, for_datagrams = (clusters.eventually(
+                lambda name=name: (found := a.resolve("shop", name))[0] == "NOERROR" and found[1], 30,
+                f"{name} resolves")[0] for name in (STREAM, "numbers.shop.svc.slice.local"))
             ends = a.workloads["shop"][0], b.workloads["shop"][0]
             stream = Stream(*ends, address, PORT)
-            numbers = Datagrams(*ends, address, PORT, interval=0.02)
+            numbers = Datagrams(*ends, for_datagrams, PORT, interval=0.02)
             try:
                 self.rotate_under_a_stream(a, b, stream)
             finally:

@@ -188,7 +188,9 @@ class GatewaySlices(unittest.TestCase):
             before = self.wait_for(lab, "a", "b", lambda t: t["state"] == "established", "up")
             ends = (a.workloads["shop"][0], b.workloads["shop"][0])
             stream = Stream(*ends, address, PORT)
-            numbers = Datagrams(*ends, address, PORT)
+            for_datagrams, = clusters.eventually(
+                lambda: a.resolve("shop", "numbers.shop.svc.slice.local")[1], 30, "the datagrams' name resolves")
+            numbers = Datagrams(*ends, for_datagrams, PORT)
             try:
                 deadline = time.monotonic() + 720
 

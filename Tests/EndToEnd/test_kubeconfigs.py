@@ -93,7 +93,7 @@ class Site:
             os.close(keyboard)
             os.close(terminal)
         return done, {
-            "server": {(request.path.partition("/api/")[0], request.identity) for request in list(records[0])},
+            "server": {(re.split("/apis?/", request.path)[0], request.identity) for request in list(records[0])},
             "proxy": set(records[1] + records[2]), "plugin": list(map(json.loads, runs.read_text().splitlines()))}
 
     def starling(self, variables=(), typed=""):

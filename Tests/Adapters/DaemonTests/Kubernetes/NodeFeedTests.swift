@@ -156,9 +156,13 @@ import Testing
       return node?.status["observedGeneration"]?.integer == node?.generation
     }
     #expect(!isAcknowledged())
-    let bytes = Array(try #require(FileManager.default.contents(atPath: path)))
-    try say(NodeStatus(document: NodeStatus.digest(ofDocument: bytes)))
-    #expect(await eventually { isAcknowledged() })
+    // An agent follows the document, which changes once more after its first report.
+    #expect(
+      try await eventually {
+        let bytes = Array(try #require(FileManager.default.contents(atPath: path)))
+        try say(NodeStatus(document: NodeStatus.digest(ofDocument: bytes)))
+        return isAcknowledged()
+      })
     // It goes with its node, and no other client writes it again and again.
     let owner = fake.edit { api in
       api.store.all(.nodeNetworks).first?.metadata["ownerReferences"]?.array?.first
