@@ -33,7 +33,8 @@ public enum Reports {
       out.field(
         "ML-KEM",
         classical.isEmpty
-          ? "in all tunnels" : "not in \(classical.prefix(5).joined(separator: ", "))\(more)")
+          ? "all tunnels resist later decryption by a quantum computer"
+          : "not in \(classical.prefix(5).joined(separator: ", "))\(more)")
     }
     out.field(
       "Conflicts", status.conflicts == 0 ? "none" : "\(status.conflicts): starling conflicts",

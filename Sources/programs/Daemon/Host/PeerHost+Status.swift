@@ -100,11 +100,14 @@ extension PeerHost: PeerService {
     out.warnings += (joined.platform?.inputProblems ?? []).map {
       APIWarning(
         title: "The services file has a mistake", detail: $0,
-        fix: "The entry keeps its last valid state. Correct the file.")
+        fix:
+          "The entry keeps its last valid state; if it is a workload, all workloads do. Correct the file."
+      )
     }
     out.warnings += (await joined.platform?.refusals() ?? []).prefix(16).map {
       APIWarning(
-        title: "The service \($0.service) is not exported", detail: $0.reason,
+        title: "The service \($0.service) is not exported\($0.lacksAddresses ? " in full" : "")",
+        detail: $0.reason,
         fix:
           "See: starling explain \($0.service.name).\($0.service.namespace).svc.\(NameRules.clustersetZone)"
       )

@@ -64,7 +64,7 @@ struct PlatformOptions: ParsableArguments {
   @Flag(
     inversion: .prefixedNo,
     help:
-      "Whether node agents may write to the CNI folders. Overlay pod needs that. Default: yes, or as installed."
+      "Whether node agents mount the CNI folders, which only slices with `overlay: pod` need. Agents stay privileged. Default: yes, or as installed."
   )
   var cniPlugin: Bool?
 
