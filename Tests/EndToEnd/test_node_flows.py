@@ -27,7 +27,9 @@ class NodeFlows(NodeCase):
         with AgentCounts(self.lab.directory / "a-node0.json") as counts:
             self.a.start()
             self.b.start()
-            self.reaches(self.client, self.address, "server")
+            # A request that connects and then times out would count as answered too.
+            clusters.eventually(lambda: self.client.call(socket.create_connection, (self.address, 80), 2), 30,
+                                "the first connection", 0.1).close()
             clusters.eventually(lambda: counts.total("answered"), 30, "the first count")
             self.refused(self.client, self.address, 81)
             self.refused(outsider, self.address, 82)
