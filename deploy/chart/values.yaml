@@ -54,7 +54,7 @@ gateways:
 # On every node that the selector and the tolerations allow; by default on all with Linux.
 nodeAgent:
   # The runtime's CNI folders, for overlay pod; empty: /etc/cni/net.d and /opt/cni/bin. GKE has /home/kubernetes/bin.
-  # Without `enabled`, agents mount neither folder, and slices cannot have overlay pod.
+  # If `enabled` is false, agents mount neither folder, and slices cannot have overlay pod.
   cni: {enabled: true, confFolder: "", binFolder: ""}
   resources: {}
   # Of the container beside the agent that follows the API server.
