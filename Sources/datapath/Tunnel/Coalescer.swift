@@ -225,10 +225,10 @@ public struct Coalescer: ~Copyable {
     if let layout = run.layout, run.isPartial || run.packets > 1 {
       let first = UnsafeMutableRawBufferPointer(
         start: pieces[0].base + Self.headroom, count: pieces[0].count - Self.headroom)
-      header.needsChecksum = true
-      header.checksumStart = UInt16(truncatingIfNeeded: layout.transportOffset)
-      header.checksumOffset = UInt16(truncatingIfNeeded: layout.transport.checksumOffset)
       if run.packets > 1 {
+        header.needsChecksum = true
+        header.checksumStart = UInt16(truncatingIfNeeded: layout.transportOffset)
+        header.checksumOffset = UInt16(truncatingIfNeeded: layout.transport.checksumOffset)
         layout.setLengths(first, count: run.total)
         header.segmentation = layout.segmentation
         header.segmentSize = UInt16(truncatingIfNeeded: run.segmentSize)
@@ -237,8 +237,20 @@ public struct Coalescer: ~Copyable {
       let sum = layout.pseudoHeader(
         UnsafeRawBufferPointer(first), length: run.total - layout.transportOffset)
       first.storeBytes(of: sum.folded, toByteOffset: layout.checksumField, as: UInt16.self)
+      if run.packets == 1 { Self.finishChecksum(first, layout) }
     }
     header.write(to: pieces[0].base)
     return (run, pieces)
+  }
+
+  /// A single packet with an unfinished checksum does not survive VXLAN over IPv6 with NAT: see `KernelPlan`.
+  private static func finishChecksum(
+    _ packet: UnsafeMutableRawBufferPointer, _ layout: TransportLayout
+  ) {
+    var sum = InternetChecksum()
+    sum.add(UnsafeRawBufferPointer(rebasing: packet[layout.transportOffset...]))
+    // In UDP, zero means no checksum (RFC 768).
+    let value = sum.value == 0 && layout.transport == .udp ? 0xffff : sum.value
+    packet.storeBytes(of: value, toByteOffset: layout.checksumField, as: UInt16.self)
   }
 }
