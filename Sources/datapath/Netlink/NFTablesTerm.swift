@@ -36,6 +36,8 @@ public enum NFTerm: Hashable, Sendable {
   case transport(UInt8)
   /// `th dport PORT`, after `transport`
   case port(UInt16)
+  /// `@th,OFFSET,LENGTH VALUE`, after `transport`. The offset is in bytes.
+  case payload(at: UInt32, [UInt8])
   /// `numgen random mod OF < BELOW`
   case chance(below: UInt32, of: UInt32)
   /// `jhash ip saddr mod OF seed 1 < BELOW`, or `ip6`. Without a seed, each rule would get a random one.
@@ -60,6 +62,8 @@ public enum NFTerm: Hashable, Sendable {
   case timeouts(unanswered: UInt32, halfClosed: UInt32)
   /// `ip ttl set 255`, or `ip6 hoplimit`
   case raiseHopLimit(IPAddress.Family)
+  /// `ip daddr set ADDRESS`, after `destination` with IPv4
+  case readdress(IPAddress)
   /// `snat ip to ADDRESS`, or `ip6`
   case source(IPAddress)
   /// `meta nfproto ipv4 snat ip to ip saddr`, or the same for IPv6
@@ -117,6 +121,10 @@ public enum NFTerm: Hashable, Sendable {
     case .port(let port):
       message.expression("payload", [1: NetlinkMessage.register, 2: 2, 3: 2, 4: 2])
       message.compare(Self.bytes(port))
+    case .payload(let offset, let bytes):
+      message.expression(
+        "payload", [1: NetlinkMessage.register, 2: 2, 3: offset, 4: UInt32(bytes.count)])
+      message.compare(bytes)
     case .chance(let limit, let modulus):
       message.expression("numgen", [1: NetlinkMessage.register, 2: modulus, 3: 1])
       message.compare(below: limit)
@@ -160,6 +168,11 @@ public enum NFTerm: Hashable, Sendable {
     case .raiseHopLimit(let family):
       message.match(.family, [family.netfilter])
       message.raiseHopLimit(family)
+    case .readdress(let address):
+      message.expression("immediate", [1: NetlinkMessage.register]) { $0.value(2, address.bytes) }
+      // It corrects the checksum of the IP header, and with `NFT_PAYLOAD_L4CSUM_PSEUDOHDR` that of the transport.
+      message.expression(
+        "payload", [2: 1, 3: 16, 4: 4, 5: NetlinkMessage.register, 6: 1, 7: 10, 8: 1])
     case .source(let address):
       message.expression("immediate", [1: NetlinkMessage.register]) { $0.value(2, address.bytes) }
       message.translateSource(address.family)

@@ -1,13 +1,14 @@
 public import Base
 internal import CNode
 internal import Glibc
+internal import Nodes
 public import POSIX
 
 /// Asks whether a gateway or a node is there (ICMP echo), from where the slices' devices are.
 public struct EchoSocket: ~Copyable {
   private let file: Descriptor
   private let family: IPAddress.Family
-  private let identifier: UInt16
+  public let identifier: UInt16
 
   /// Opens the socket.
   ///
@@ -72,6 +73,8 @@ public struct EchoSocket: ~Copyable {
   public struct Heard {
     /// The addresses that answered.
     public var answers: [IPAddress] = []
+    /// Those that answered a `VXLANPing`.
+    public var answersToVXLAN: [IPAddress] = []
     /// The data of the latest question of each address that asked.
     public var questions: [IPAddress: ArraySlice<UInt8>] = [:]
   }
@@ -100,7 +103,11 @@ public struct EchoSocket: ~Copyable {
       } else if buffer[start] == (family == .v4 ? 0 : 129),
         UInt16(buffer[start + 4]) << 8 | UInt16(buffer[start + 5]) == identifier
       {
-        out.answers.append(address)
+        if UInt16(buffer[start + 6]) << 8 | UInt16(buffer[start + 7]) == VXLANPing.sequence {
+          out.answersToVXLAN.append(address)
+        } else {
+          out.answers.append(address)
+        }
       }
     }
     return out

@@ -90,14 +90,18 @@ extension Neighbour {
   }
 
   fileprivate var gatewayJSON: JSON {
-    .object(["address": .text(address), "underlay": .text(underlay), "isNew": isNew ? true : nil])
+    .object([
+      "address": .text(address), "underlay": .text(underlay), "isNew": isNew ? true : nil,
+      "node": node.map(JSON.text),
+    ])
   }
 
   public init(_ json: JSON) throws(FieldProblem) {
     self.init(
       address: try json.parsed("address") { IPAddress($0) },
       underlay: try json.parsed("underlay") { IPAddress($0) },
-      behind: try json.parsedList("behind") { IPPrefix($0) }, isNew: json["isNew"] == true)
+      behind: try json.parsedList("behind") { IPPrefix($0) }, isNew: json["isNew"] == true,
+      node: json["node"] == nil ? nil : try json.parsed("node") { IPAddress($0) })
   }
 }
 

@@ -140,12 +140,17 @@ public struct Neighbour: Hashable, Sendable {
   public var behind: [IPPrefix]
   /// A gateway that has had no tunnel yet: nodes send through the others.
   public var isNew: Bool
+  /// The underlay address of a gateway's node.
+  public var node: IPAddress?
 
-  public init(address: IPAddress, underlay: IPAddress, behind: [IPPrefix] = [], isNew: Bool = false)
-  {
+  public init(
+    address: IPAddress, underlay: IPAddress, behind: [IPPrefix] = [], isNew: Bool = false,
+    node: IPAddress? = nil
+  ) {
     self.address = address
     self.underlay = underlay
     self.behind = behind
     self.isNew = isNew
+    self.node = node
   }
 }

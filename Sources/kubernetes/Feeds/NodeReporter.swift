@@ -45,12 +45,16 @@ struct NodeReporter: Sendable {
       let before = observed.status["conditions"]
       let conditions = current.json(over: before, generation: nil, now: now.wallMilliseconds)
       let hasCounted = status?.access != observed.status["access"] && now.instant >= nextCounts
-      guard conditions != before || hasCounted else { continue }
+      let gro = status?.groJSON
+      guard conditions != before || hasCounted || gro != observed.status[GRODevices.statusField]
+      else { continue }
       // Counters change all the time: all nodes together write them twice a second at most.
       nextCounts = now.instant + .milliseconds(500 * nodeCount())
       next = now.instant + Self.pause
-      let problem =
-        await write(.object(["conditions": conditions, "access": status?.access])) ?? ""
+      let fields = [
+        "conditions": conditions, "access": status?.access, GRODevices.statusField: gro,
+      ]
+      let problem = await write(.object(fields)) ?? ""
       if !problem.isEmpty, problem != complaint {
         logger.warning(
           "cannot report node status", metadata: ["node": "\(node)", "error": "\(problem)"])

@@ -14,6 +14,7 @@ struct NodeAgent: ~Copyable {
   private var kernel: NodeKernel?
   private var kernelCheck: KernelCheck
   private var plugin: PluginKeeper
+  private var gro: GROKeeper
   private var document: NodeDocument?
   private var reader = DocumentReader()
   private var withdrawn = WithdrawnChoices()
@@ -70,6 +71,7 @@ struct NodeAgent: ~Copyable {
     records = AttachmentFolder(options.stateFolder)
     kernelCheck = KernelCheck(options)
     plugin = PluginKeeper(options)
+    gro = GROKeeper(options)
     pods = PodWatch(stateFolder: options.stateFolder)
     senses = NodeSenses(document: options.document)
     connections = NodeConnections(document: options.document)
@@ -116,6 +118,7 @@ struct NodeAgent: ~Copyable {
       problem: problems.first { !$0.isEmpty } ?? "",
       unserved: unserved, document: digestInForce, access: accessCounts)
     senses.describe(in: &status)
+    status.groDevices = gro.wasted
     status.countingProblem = connections.problem
     let sees = prober.probe.seesClusterIPs
     status.hasKubeProxy = hasProxyRules && sees ?? !mayBeBypassed
@@ -311,7 +314,8 @@ struct NodeAgent: ~Copyable {
     func makePlan(_ obstacle: PluginObstacle?) -> NodePlan {
       NodePlan(
         document, nodeMTU: KernelReader.mtu(of: document.underlay, found.addresses) ?? 1500,
-        routeMTUs: found.routeMTUs, own: KernelReader.ownAddresses(found.addresses),
+        routeMTUs: found.routeMTUs, tunnels: found.tunnels, shortcuts: inputs.ways.shortcuts,
+        own: KernelReader.ownAddresses(found.addresses),
         networks: KernelReader.networks(found.addresses, routes: []), routes: found.routes,
         alreadyGuarded: found.guarded, withoutIPv6: inputs.missingIPv6, withoutPlugin: obstacle,
         dead: inputs.ways.dead, stranded: inputs.ways.stranded, answering: inputs.ways.answering,
@@ -326,7 +330,8 @@ struct NodeAgent: ~Copyable {
     if obstacle != nil { plan = makePlan(obstacle) }
     (mtu, conflict) = (plan.mtu, plan.conflict ?? "")
     note(plan.unserved)
-    senses.expect(document.slices.filter { plan.mtu[$0.name] != nil }, of: document)
+    senses.expect(
+      document.slices.filter { plan.mtu[$0.name] != nil }, of: document, tunnels: found.tunnels)
     let loading = Result {
       if document.role == .node { try tell(plan.needsPlugin ? document.slices : []) }
       try holding.get()
@@ -336,6 +341,10 @@ struct NodeAgent: ~Copyable {
     try loading.get()
     try completion.get()
     try kernel.releaseGuards(plan, found)
+    guard document.role == .node else { return }
+    let devices = GRODevices.of(
+      document, addresses: found.addresses, defaults: found.defaultDevices)
+    note("streams may be slower", Result { try gro.keep(devices, verifies: isCheck) })
   }
 
   private mutating func load(

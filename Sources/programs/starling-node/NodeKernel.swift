@@ -22,6 +22,9 @@ struct NodeKernel {
     /// The destinations of other programs' routes.
     var routes: Set<IPPrefix>
     var routeMTUs: RouteMTUs
+    var tunnels: PodTunnels
+    /// The devices of the default routes.
+    var defaultDevices: Set<String>
   }
 
   var role: NodeDocument.Role
@@ -49,6 +52,8 @@ struct NodeKernel {
   private var routing: NodeRouting?
   private var innerAddresses: JSON?
   private var hasGate = false
+  /// The families in which the node translates its own VXLAN packets.
+  private var masqueraded: Set<IPAddress.Family> = []
 
   init(role: NodeDocument.Role, options: NodeOptions) {
     self.role = role
@@ -81,10 +86,16 @@ struct NodeKernel {
     if role == .node, watch.haveTablesChanged() { hostTables.trusted = [] }
     if let surroundings { return surroundings }
     let (addresses, routes) = (try host.read("addr show"), try host.readFamilies("route show"))
+    let vxlan = role == .node ? try host.read("link show type vxlan") : []
     let found = Surroundings(
       guarded: try guards.guarded(), addresses: addresses,
       routes: KernelReader.networks([], routes: routes),
-      routeMTUs: RouteMTUs(addresses: addresses, routes: routes))
+      routeMTUs: RouteMTUs(addresses: addresses, routes: routes),
+      tunnels: PodTunnels(addresses: addresses, vxlan: vxlan, routes: routes),
+      defaultDevices: GRODevices.ofDefaultRoutes(routes))
+    // A network plugin with a tunnel masquerades the node's own packets to the Pods of other nodes.
+    let families = Set([IPAddress.Family.v4, .v6].filter(found.tunnels.exist))
+    if exchange(&masqueraded, with: families) != families { routing = nil }
     surroundings = found
     return found
   }
@@ -206,7 +217,13 @@ struct NodeKernel {
       link = plan.link
     }
     if let failure { throw failure }
+    if masqueraded.contains(.v6) { try finishChecksums(before: plan.routing.devices(over: .v6)) }
     routing = plan.routing
+  }
+
+  /// See `KernelPlan` for the reason. It also ends segmentation offload, which the plugin's tunnel would end anyway.
+  private func finishChecksums(before devices: [String]) throws {
+    try inside { for device in devices { try DeviceFeature.checksums.set(false, on: device) } }
   }
 
   private mutating func observedItems() throws -> Set<KernelItem> {
@@ -215,7 +232,8 @@ struct NodeKernel {
       links: try inner.read("-d link show type vxlan"), addresses: addresses,
       routes: try inner.readFamilies("route show proto 83"),
       neighbours: try inner.read("neigh show nud permanent"),
-      forwarding: try IPTool(namespace: inner.namespace, program: "bridge").read("fdb show"))
+      forwarding: try IPTool(namespace: inner.namespace, program: "bridge").read("fdb show"),
+      isMasqueraded: masqueraded.contains(.v4))
   }
 
   /// Neighbouring lines for one program go to it at once.

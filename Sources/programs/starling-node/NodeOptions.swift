@@ -26,6 +26,8 @@ struct NodeOptions {
     everything that the agent made. While a slice has overlay pod, the agent adds starling-cni to
     the runtime's list in --cni-conf, and copies it from its own folder to --cni-bin.
     --prepare-gateway sets the kernel settings of a gateway's Pod, and exits.
+    With \(GRODevices.variable)=true, the agent turns rx-udp-gro-forwarding on while its node
+    runs a gateway.
     """
 
   struct Problem: Error { var text: String }
@@ -70,6 +72,8 @@ struct NodeOptions {
     guard let address = IPAddress(value("KUBERNETES_SERVICE_HOST")) else { return nil }
     return UInt16(value("KUBERNETES_SERVICE_PORT")).map { IPEndpoint(address, port: $0) }
   }()
+
+  let allowsGROForwarding = getenv(GRODevices.variable).map { String(cString: $0) } == "true"
 
   var namespacePath: String { "/run/netns/\(namespace)" }
 }

@@ -26,6 +26,8 @@ enum NodeRemoval {
     var kernel = NodeKernel(role: .node, options: options)
     attempt { try kernel.disconnect() }
     attempt { try kernel.removeHostRules() }
+    var gro = GROKeeper(options)
+    attempt { try gro.keep([]) }
     attempt { try Files.remove(kernel.sweeper.path) }
     attempt { try Files.remove(PodWatch.path(in: options.stateFolder)) }
     let guards = RangeGuard(role: .node)

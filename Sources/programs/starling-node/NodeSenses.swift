@@ -15,6 +15,7 @@ struct NodeSenses {
     var stranded: Set<String> = []
     var answering: [String: AnsweringBlocks] = [:]
     var failing: Set<IPEndpoint> = []
+    var shortcuts = GatewayShortcuts.Ways()
   }
 
   private final class Echo {
@@ -31,6 +32,9 @@ struct NodeSenses {
   private var role = NodeDocument.Role.node
   private var slices: [SlicePart] = []
   private var gateways = GatewayProbes()
+  private var shortcuts = GatewayShortcuts()
+  private var underlay: (address: IPAddress, tunnels: PodTunnels)?
+  private var shortcutSocket: VXLANSocket?
   private var nodes = NodeProbes()
   private var ports = PortProber()
   /// It exists while some endpoint may be probed.
@@ -41,8 +45,10 @@ struct NodeSenses {
   init(document: String) { answeringPath = AnsweringFile.path(forDocument: document) }
 
   /// Sets the slices that are served.
-  mutating func expect(_ served: [SlicePart], of document: NodeDocument) {
-    guard role != document.role || slices != served else { return }
+  mutating func expect(_ served: [SlicePart], of document: NodeDocument, tunnels: PodTunnels) {
+    let isSameNetwork = underlay?.address == document.underlay && underlay?.tunnels == tunnels
+    guard role != document.role || slices != served || !isSameNetwork else { return }
+    underlay = (document.underlay, tunnels)
     if role != document.role { sockets = nil }
     (role, slices, answeringStamp) = (document.role, served, nil)
     let own = role == .node ? served : []
@@ -51,6 +57,7 @@ struct NodeSenses {
     gateways.expect(
       own.flatMap { slice in slice.gateways.map { .init(slice: slice.name, gateway: $0.address) } },
       in: own.map(\.name))
+    shortcuts.expect(own, at: document.underlay, tunnels: tunnels)
     nodes.expect(role == .gateway && !document.translates ? served : [])
   }
 
@@ -74,6 +81,12 @@ struct NodeSenses {
     ports.ask()
     guard let sockets = try? open(in: kernel) else { return }
     for key in gateways.ask() { sockets[key.gateway.family]?.socket.ask(key.gateway) }
+    for probe in shortcuts.ask(identifier: sockets[.v4]?.socket.identifier ?? 0) {
+      shortcutSocket = shortcutSocket ?? (try? VXLANSocket())
+      if let underlay {
+        shortcutSocket?.send(probe.payload, from: underlay.address, to: probe.node)
+      }
+    }
     let payloads = ways.answering.mapValues(\.payload)
     nodes.ask { node in
       let data = payloads[node.slice] ?? []
@@ -94,7 +107,10 @@ struct NodeSenses {
 
   mutating func endRound() {
     guard let sockets else { return }
-    for heard in sockets.values.map({ $0.socket.receive() }) {
+    let all = sockets.values.map { $0.socket.receive() }
+    shortcuts.endRound(
+      pings: Set(all.flatMap(\.answers)), probes: Set(all.flatMap(\.answersToVXLAN)))
+    for heard in all {
       for address in heard.answers { nodes.answered(address) }
       let answers = Set(role == .node ? heard.answers : [])
       for slice in slices {
@@ -110,7 +126,7 @@ struct NodeSenses {
     guard role == .node else { return readAnswering() }
     ways = Ways(
       dead: gateways.dead, stranded: gateways.stranded, answering: gateways.answering,
-      failing: calls?.failing ?? [])
+      failing: calls?.failing ?? [], shortcuts: shortcuts.ways)
   }
 
   private mutating func readAnswering() {

@@ -77,6 +77,7 @@ spec:
                             address: {type: string, maxLength: 64}
                             underlay: {type: string, maxLength: 64}
                             isNew: {description: The gateway has had no tunnel yet. Nodes use other gateways., type: boolean}
+                            node: {description: Address of the gateway's node., type: string, maxLength: 64}
                       namespaces: {description: Overlay pod; namespaces whose Pods get an address., type: array, maxItems: 256, items: {type: string, maxLength: 63}}
                       optedOut: {description: Overlay pod; excluded Pods as namespace/name., type: array, maxItems: 65536, items: {type: string, maxLength: 320}}
                       waiting: {description: Overlay pod; new Pods that wait for the address of their hostname., type: array, maxItems: 65536, items: {type: string, maxLength: 320}}
@@ -228,6 +229,12 @@ spec:
                     properties:
                       slice: {description: Name of the slice., type: string}
                       reason: {description: Why the node cannot serve it., type: string}
+                groDevices:
+                  description: Devices of a gateway's node on which rx-udp-gro-forwarding is off and would raise throughput.
+                  type: array
+                  x-kubernetes-list-type: atomic
+                  maxItems: 16
+                  items: {type: string, maxLength: 15}
                 conditions:
                   description: Current conditions. Their reasons are stable across releases.
                   type: array

@@ -12,5 +12,8 @@ int starling_node_echo_socket(int family);
 int starling_node_keep_namespace(const char *path);
 /// A file without a name, in memory, or -errno.
 int starling_node_memory(void);
+/// Reads a feature of a device by its kernel name, after setting it if `wanted` is 0 or 1. Returns
+/// -errno, or 1 if it is on plus 2 if it can be changed. A kernel without the feature gives 0.
+int starling_node_feature(const char *device, const char *name, int wanted);
 /// glibc declares it for _GNU_SOURCE alone: all files from this one on are closed in the child.
 int posix_spawn_file_actions_addclosefrom_np(posix_spawn_file_actions_t *actions, int first);

@@ -112,12 +112,17 @@ public struct KernelPlan: Hashable, Sendable {
     switch item {
     case .device(let name, let network, let local, let mtu):
       let target = namespace.map { " netns \($0)" } ?? ""
+      // Network plugins masquerade between nodes and Pods. Linux derives the outer checksum of a single packet from the
+      // inner one that the card still has to compute (`udp_set_csum`), and NAT then takes the result for an unfinished
+      // sum and corrupts it (`inet_proto_csum_replace4`). RFC 7348 section 5 recommends zero. Over IPv6 the devices of
+      // earlier releases would drop that, so there the inner checksum is finished first.
+      let checksum = local.family == .v4 ? " noudpcsum" : ""
       return [
         Command(
           program: .ip, isInside: false,
           arguments: "link add \(name)\(target) mtu \(mtu) address \(Self.hardware(of: local)) "
             + "type vxlan id \(network) local \(local) dstport \(vxlanPort) "
-            + "srcport \(sourcePorts.lowerBound) \(sourcePorts.upperBound) nolearning"),
+            + "srcport \(sourcePorts.lowerBound) \(sourcePorts.upperBound) nolearning\(checksum)"),
         command(.ip, namespace, "link set \(name) up"),
       ]
     case .address(let address, let device):
@@ -166,7 +171,10 @@ public struct KernelPlan: Hashable, Sendable {
 
   /// Follows from the underlay's address, so that no neighbour has to ask for it.
   public static func hardware(of underlay: IPAddress) -> String {
-    let bytes = [UInt8(0x02), underlay.family == .v4 ? 0x53 : 0x54] + underlay.bytes.suffix(4)
-    return CNIResult.hardware(bytes)
+    CNIResult.hardware(hardwareBytes(of: underlay))
+  }
+
+  static func hardwareBytes(of underlay: IPAddress) -> [UInt8] {
+    [0x02, underlay.family == .v4 ? 0x53 : 0x54] + underlay.bytes.suffix(4)
   }
 }

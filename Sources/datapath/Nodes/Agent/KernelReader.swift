@@ -15,11 +15,13 @@ public enum KernelReader {
   ///   - routes: of `ip -j route show proto 83`, both families.
   ///   - neighbours: of `ip -j neigh show nud permanent`.
   ///   - forwarding: of `bridge -j fdb show`.
+  ///   - isMasqueraded: true if the node translates VXLAN packets over IPv4, so that they must have no checksum.
   public static func items(
-    links: JSON, addresses: JSON, routes: [JSON], neighbours: JSON, forwarding: JSON
+    links: JSON, addresses: JSON, routes: [JSON], neighbours: JSON, forwarding: JSON,
+    isMasqueraded: Bool = false
   ) -> Set<KernelItem> {
     var out: Set<KernelItem> = []
-    for link in links.array ?? [] { out.formUnion(device(link)) }
+    for link in links.array ?? [] { out.formUnion(device(link, isMasqueraded)) }
     for link in addresses.array ?? [] { out.formUnion(addressItems(link)) }
     for list in routes { for item in list.array ?? [] { out.formUnion(route(item)) } }
     for item in neighbours.array ?? [] { out.formUnion(neighbour(item)) }
@@ -89,7 +91,7 @@ public enum KernelReader {
       .compactMap { $0["ifname"]?.string }
   }
 
-  private static func link(with address: IPAddress, _ addresses: JSON) -> JSON? {
+  static func link(with address: IPAddress, _ addresses: JSON) -> JSON? {
     (addresses.array ?? []).first { link in
       (link["addr_info"]?.array ?? []).contains {
         $0["local"]?.string.flatMap { IPAddress($0) } == address
@@ -107,7 +109,7 @@ public enum KernelReader {
     json[field]?.string.flatMap { $0.hasPrefix(devicePrefix) ? $0 : nil }
   }
 
-  private static func device(_ json: JSON) -> [KernelItem] {
+  private static func device(_ json: JSON, _ isMasqueraded: Bool) -> [KernelItem] {
     guard let name = name(json, "ifname"), let data = json.at("linkinfo", "info_data"),
       let network = data["id"]?.integer,
       let local = (data["local"] ?? data["local6"])?.string.flatMap({ IPAddress($0) }),
@@ -115,8 +117,10 @@ public enum KernelReader {
     else { return [] }
     // One that is down has lost its routes and takes none: it is not the device that should be there.
     let isUp = (json["flags"]?.array ?? []).contains("UP")
+    // Earlier releases made devices with checksums, and Linux cannot change that (`vxlan_nl2conf`).
+    let isUsable = isUp && !(isMasqueraded && local.family == .v4 && data["udp_csum"] != false)
     return [
-      .device(name, network: UInt32(clamping: network), local: local, mtu: isUp ? Int(mtu) : 0)
+      .device(name, network: UInt32(clamping: network), local: local, mtu: isUsable ? Int(mtu) : 0)
     ]
   }
 

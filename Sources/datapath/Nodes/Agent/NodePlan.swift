@@ -55,6 +55,8 @@ public struct NodePlan: Hashable, Sendable {
   /// - Parameters:
   ///   - nodeMTU: of the device that VXLAN packets leave by.
   ///   - routeMTUs: those between nodes and gateways count.
+  ///   - tunnels: those of the network plugin.
+  ///   - shortcuts: see `GatewayShortcuts`.
   ///   - own: the node's own addresses.
   ///   - networks: of the node's devices.
   ///   - routes: the destinations of other programs' routes.
@@ -71,6 +73,7 @@ public struct NodePlan: Hashable, Sendable {
   ///   - probed: the target of the `TranslationProbe`.
   public init(
     _ document: NodeDocument, nodeMTU: Int, routeMTUs: RouteMTUs = RouteMTUs(),
+    tunnels: PodTunnels = PodTunnels(), shortcuts: GatewayShortcuts.Ways = .init(),
     own: Set<IPAddress> = [],
     networks: Set<IPPrefix> = [], routes: Set<IPPrefix> = [], alreadyGuarded: Set<IPPrefix> = [],
     withoutIPv6 missing: String? = nil, withoutPlugin obstacle: PluginObstacle? = nil,
@@ -135,7 +138,8 @@ public struct NodePlan: Hashable, Sendable {
       let mtu = SliceMTU.of(
         tunnel: slice.tunnelMTU, node: path, underlay: document.underlay.family)
       self.mtu[slice.name] = mtu
-      routing.add(slice, of: document, mtu: mtu, dead: dead[slice.name] ?? [])
+      routing.add(
+        slice, of: document, mtu: mtu, dead: dead[slice.name] ?? [], shortcuts: shortcuts.used)
     }
     failover = NodeFailover(
       &document.slices, answering: answering, failing: failing, attachments: attachments)
@@ -173,6 +177,8 @@ public struct NodePlan: Hashable, Sendable {
     hostRules = HostRules.table(
       guarding: guarded, routes: link.host.routes, outside: Set(outside), slices: document.slices,
       own: own, ended: ended, probed: probed)
+    hostRules.chains += GatewayShortcuts.chains(
+      document.slices, ways: isIdle ? .init() : shortcuts, at: document.underlay, tunnels: tunnels)
     // An exclusive diversion also holds in a slice that the node does not serve.
     let blocked = all.filter { slice in !document.slices.contains { $0.key == slice.key } }.map {
       $0.essentialPart(targets: 0)

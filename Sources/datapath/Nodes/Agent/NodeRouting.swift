@@ -1,4 +1,4 @@
-internal import Base
+public import Base
 internal import NodeObjects
 
 /// The kernel items of a plan. Those of other nodes grow with the cluster, so they are made only where they are needed.
@@ -11,17 +11,31 @@ public struct NodeRouting: Hashable, Sendable {
   private var own: Set<KernelItem> = []
   private var parts: [Part] = []
 
-  mutating func add(_ slice: SlicePart, of document: NodeDocument, mtu: Int, dead: Set<IPAddress>) {
+  mutating func add(
+    _ slice: SlicePart, of document: NodeDocument, mtu: Int, dead: Set<IPAddress>,
+    shortcuts: Set<GatewayShortcuts.Place>
+  ) {
     let device = slice.device
     own.insert(.device(device, network: slice.network, local: document.underlay, mtu: mtu))
     parts.append(Part(device: device, nodes: slice.nodes.withSingleClaims()))
     guard document.role == .node else { return }
     own.insert(.address(slice.nodeAddress, device: device))
     if let route = Self.gateways(slice, dead) { own.insert(route) }
-    for gateway in slice.gateways { own.formUnion(Self.links(to: gateway, device)) }
+    for gateway in slice.gateways {
+      let isShort = GatewayShortcuts.Place(gateway).map(shortcuts.contains) == true
+      own.formUnion(Self.links(to: gateway, device, through: isShort ? gateway.node : nil))
+    }
   }
 
   public var items: Set<KernelItem> { items(of: parts) }
+
+  /// Returns the names of the VXLAN devices whose outer packets have a family.
+  public func devices(over family: IPAddress.Family) -> [String] {
+    own.compactMap {
+      guard case .device(let name, _, let local, _) = $0, local.family == family else { return nil }
+      return name
+    }
+  }
 
   /// Returns the commands for a kernel that has the items of `old`.
   ///
@@ -63,13 +77,17 @@ public struct NodeRouting: Hashable, Sendable {
     return out
   }
 
-  private static func links(to neighbour: Neighbour, _ device: String) -> [KernelItem] {
+  private static func links(
+    to neighbour: Neighbour, _ device: String, through node: IPAddress? = nil
+  )
+    -> [KernelItem]
+  {
     let hardware = KernelPlan.hardware(of: neighbour.underlay)
     // Straight there: a gateway that is asked over another one would seem dead.
     let host = IPPrefix(neighbour.address, length: neighbour.address.family.bits)
     return [
       .neighbour(neighbour.address, hardware: hardware, device: device),
-      .forwarding(hardware: hardware, to: neighbour.underlay, device: device),
+      .forwarding(hardware: hardware, to: node ?? neighbour.underlay, device: device),
     ] + (host.map { [.route($0, hops: [], device: device)] } ?? [])
   }
 

@@ -26,6 +26,8 @@ public struct NodeStatus: Hashable, Sendable {
   public var lostNodes: [String: [IPAddress]] = [:]
   /// The gateways' answers; `nil` if the node has no gateway to reach.
   public var gateways: GatewayReach?
+  /// The `GRODevices` on which the setting is off.
+  public var groDevices: [String] = []
 
   /// An agent that left its file alone for longer is not there.
   public static let silenceSeconds = 60
@@ -57,6 +59,7 @@ public struct NodeStatus: Hashable, Sendable {
     hasKubeProxy = json["kubeProxy"] == true
     translation = ClusterIPTranslation(rawValue: json["translation"]?.string ?? "") ?? .unknown
     reusedAddresses = json["reusedAddresses"]?.array?.compactMap(\.string) ?? []
+    groDevices = json[GRODevices.statusField]?.array?.compactMap(\.string) ?? []
     gateways = json["gateways"].map(GatewayReach.init)
     probes = ProbeResults(json: json["probes"] ?? .null)
     for slice in json["lostNodes"]?.members ?? [] {
@@ -74,8 +77,12 @@ public struct NodeStatus: Hashable, Sendable {
       "translation": translation == .unknown ? nil : .string(translation.rawValue),
       "reusedAddresses": reusedAddresses.isEmpty ? nil : .array(reusedAddresses.map(JSON.string)),
       "lostNodes": lost.isEmpty ? nil : .object(lost), "gateways": gateways?.json,
+      GRODevices.statusField: groJSON,
     ])
   }
+
+  /// `groDevices` as a NodeNetwork's status has them.
+  public var groJSON: JSON? { groDevices.isEmpty ? nil : .array(groDevices.map(JSON.string)) }
 
   /// A summary of the problems for people; empty if all is as it should be.
   public var text: String {

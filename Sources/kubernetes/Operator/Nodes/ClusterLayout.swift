@@ -29,6 +29,8 @@ struct ClusterLayout: Sendable {
     var address: IPAddress
     /// The addresses of its Pod.
     var underlays: [IPAddress]
+    /// Those of its node.
+    var hosts: [IPAddress]
     /// True if this gateway has had no tunnel yet, and another gateway has.
     var isNew: Bool
   }
@@ -68,7 +70,7 @@ struct ClusterLayout: Sendable {
   ) -> Difference {
     if changed == .all { self = ClusterLayout(cluster: cluster, namespace: pods.namespace) }
     var out = Difference()
-    let before = (pods.gateways, connected)
+    let before = (pods.gateways, connected, gatewayHosts)
     for key in changed.keys(of: .nodes, or: objects[.nodes]?.keys ?? []) {
       let node = objects.get(K8s.Node.self, key)
       hosts[key.name] = node?.internalIPs
@@ -83,12 +85,16 @@ struct ClusterLayout: Sendable {
     let areFramesChanged = frames.update(objects, changed: changed)
     out.isCommon = exchange(&namespaces, with: current) != current
     if changed == .all || isViewChanged || out.isCommon || areFramesChanged
-      || before != (pods.gateways, connected)
+      || before != (pods.gateways, connected, gatewayHosts)
     {
       let new = slices(in: view)
       if exchange(&slices, with: new) != new { out.isCommon = true }
     }
     return out
+  }
+
+  private var gatewayHosts: [ObjectKey: [IPAddress]] {
+    pods.gateways.compactMapValues { hosts[$0.node] }
   }
 
   private mutating func readReports(_ objects: ClusterObjects, changed: Changes<ObjectID>) {
@@ -122,21 +128,23 @@ struct ClusterLayout: Sendable {
 
   /// Returns the gateways of a slice, with one Pod for each replica.
   func gateways(of slice: String, in block: IPPrefix) -> [Gateway] {
-    var found: [Int: (underlays: [IPAddress], isNew: Bool)] = [:]
+    var found: [Int: (underlays: [IPAddress], node: String, isNew: Bool)] = [:]
     for (key, pod) in pods.gateways.sorted(by: { $0.key < $1.key }) {
       guard let gateway = pod.gateway, gateway.slice.isEmpty || gateway.slice == slice,
         !pod.addresses.isEmpty
       else { continue }
       if found[gateway.replica] == nil {
         found[gateway.replica] = (
-          pod.addresses, isNew: connected[key]?.contains(slice) != true
+          pod.addresses, pod.node, isNew: connected[key]?.contains(slice) != true
         )
       }
     }
     let areAllNew = found.values.allSatisfy(\.isNew)
     return found.sorted { $0.key < $1.key }.compactMap { replica, pod in
       AddressAllocator.gateway(replica, in: block).map {
-        Gateway(address: $0, underlays: pod.underlays, isNew: pod.isNew && !areAllNew)
+        Gateway(
+          address: $0, underlays: pod.underlays, hosts: hosts[pod.node] ?? [],
+          isNew: pod.isNew && !areAllNew)
       }
     }
   }
@@ -152,7 +160,8 @@ extension [ClusterLayout.Gateway] {
       gateway.underlays.first { $0.family == underlay.family }.map {
         Neighbour(
           address: gateway.address, underlay: $0,
-          isNew: leaders?.isNewGateway(at: $0) ?? gateway.isNew)
+          isNew: leaders?.isNewGateway(at: $0) ?? gateway.isNew,
+          node: gateway.hosts.first { $0.family == underlay.family })
       }
     }
   }
