@@ -38,6 +38,7 @@ PROFILES = {
     "openshift": ("--no-volume --data-path=gateways", NO_VOLUME | {"dataPath": "gateways"}),
     "docker-desktop": ("--data-path=gateways", {"dataPath": "gateways"}),
     "talos, cilium": ("--no-volume", NO_VOLUME),
+    "GRO forwarding": ("--udp-gro-forwarding", {"nodeAgent": {"udpGROForwarding": True}}),
     "no CNI plugin": ("--no-cni-plugin", {"nodeAgent": {"cni": {"enabled": False}}}),
     "a registry and webhooks": (
         "--registry=r.example.org/team --tag=7 --allow-annotation=example.org/cost",

@@ -56,6 +56,8 @@ nodeAgent:
   # The runtime's CNI folders, for overlay pod; empty: /etc/cni/net.d and /opt/cni/bin. GKE has /home/kubernetes/bin.
   # If `enabled` is false, agents mount neither folder, and slices cannot have overlay pod.
   cni: {enabled: true, confFolder: "", binFolder: ""}
+  # Turn on rx-udp-gro-forwarding on the nodes that run a gateway. See docs/guides/platforms.md#faster-bulk-transfers.
+  udpGROForwarding: false
   resources: {}
   # Of the container beside the agent that follows the API server.
   feedResources: {}

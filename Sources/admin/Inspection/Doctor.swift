@@ -29,7 +29,7 @@ package struct Checkup: Sendable {
           report.findings.isEmpty
           ? "no findings. To test with traffic: starling verify"
           : "errors: \(errors), warnings: \(report.findings.count - errors). docs/reference/doctor.md and docs/reference/events.md describe the codes."
-        return report.findings.map(describe).joined()
+        return report.findings.map(describe).joined() + (report.hints ?? []).map(describe).joined()
           + "\(report.answered) of \(report.peers) peers answered; \(result)\n"
       })
     return errors > 0 ? .failed : report.findings.isEmpty ? .ok : .warnings
@@ -50,6 +50,10 @@ package struct Checkup: Sendable {
     }
     return findings.map { finding in silent.firstIndex(of: finding).map { explained[$0] } ?? finding
     }
+  }
+
+  private func describe(_ hint: Hint) -> TerminalText {
+    "hint \(session.output(.strong, hint.code)) in \(hint.cluster)\n  found: \(hint.message)\n  cure:  \(hint.advice)\n\n"
   }
 
   private func describe(_ finding: Finding) -> TerminalText {

@@ -36,6 +36,13 @@ extension ClusterSurvey {
   }
 
   func dataPathProblems(_ choices: PlatformChoices) -> [InstallProblem] {
+    if choices.allowsGROForwarding == true, dataPath(choices) == .gateways {
+      return [
+        .init(
+          "--udp-gro-forwarding needs node agents, and the data path gateways has none",
+          fix: "Leave out --udp-gro-forwarding.")
+      ]
+    }
     guard let wanted = choices.dataPath else { return [] }
     // Stored settings alone do not count: a first install may have failed for its data path.
     if let path = installed.dataPath, facts.agents != nil || facts.statefulSet != nil {

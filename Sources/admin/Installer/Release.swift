@@ -1,5 +1,6 @@
 internal import Base
 public import Kubernetes
+internal import Nodes
 internal import Operator
 
 /// The manifests of one release. `render` is the only way from them to the objects of a cluster.
@@ -81,6 +82,11 @@ public struct Release: Hashable, Sendable {
     if settings.dataPath == .gateways { out.objects.removeAll { $0.id == Self.agents } }
     if let folders = settings.cni { out.set(folders) }
     if !settings.allowsPlugin { out.removeCNIFolders() }
+    if settings.allowsGROForwarding {
+      out.change(Self.agents, "spec.template.spec.containers.[name=agent]") {
+        $0["env"] = .array(($0["env"]?.array ?? []) + [Self.groForwarding])
+      }
+    }
     if let storage = settings.storage { out.set(storage) }
     if let service = settings.peerService { out.set(service) }
     out.grant(configMaps: settings.dnsConfigMaps)
@@ -97,6 +103,9 @@ public struct Release: Hashable, Sendable {
   private mutating func change(_ id: ObjectID, _ path: String, _ body: (inout JSON) -> Void) {
     change(id) { FieldPath(path)?.change(&$0.json, body) }
   }
+
+  /// The entry of the agent's environment for `InstallSettings.allowsGROForwarding`.
+  static let groForwarding: JSON = ["name": .string(GRODevices.variable), "value": "true"]
 
   /// The agent sees a folder under the node's path, so that its messages name the right one.
   private mutating func set(_ folders: CNIFolders) {

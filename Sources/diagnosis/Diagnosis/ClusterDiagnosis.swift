@@ -40,6 +40,16 @@ public struct ClusterDiagnosis: Sendable {
     }
   }
 
+  /// Returns the devices on which `rx-udp-gro-forwarding` would speed up a gateway, as `device of node`; `nil` if there is none.
+  public static func groDevices(_ objects: ClusterObjects) -> [String]? {
+    let all = objects.all(.nodeNetworks).flatMap { network in
+      (network.status[GRODevices.statusField]?.array ?? []).compactMap(\.string).map {
+        "\($0) of \(network.name)"
+      }
+    }
+    return all.isEmpty ? nil : Array(all.sorted().prefix(16))
+  }
+
   /// Returns the findings at a time in milliseconds since 1970. Objects get a minute to become ready.
   ///
   /// - Parameter agents: the Pods with `agentLabel`; empty if they are not known.

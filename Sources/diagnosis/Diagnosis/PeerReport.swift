@@ -39,6 +39,8 @@ public struct PeerReport: Codable, Hashable, Sendable {
   public var connections: [ConnectionTest]?
   /// The connections of this cluster's workloads that keep failing.
   public var failingCalls: [FailingCalls]?
+  /// See `ClusterDiagnosis.groDevices`.
+  public var groDevices: [String]?
 
   public init() {}
 
@@ -55,8 +57,11 @@ public struct DoctorReport: Codable, Hashable, Sendable {
   public var answered: Int
   /// Errors first, then ascending by cluster, code and object.
   public var findings: [Finding]
+  /// The hints; `nil` if there is none.
+  public var hints: [Hint]?
 
-  public init(peers: Int, answered: Int, findings: [Finding]) {
+  public init(peers: Int, answered: Int, findings: [Finding], hints: [Hint] = []) {
+    self.hints = hints.isEmpty ? nil : hints
     self.peers = peers
     self.answered = answered
     self.findings = Set(findings).sorted {

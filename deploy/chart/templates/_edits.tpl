@@ -72,6 +72,9 @@
 {{- /* The manifest mounts the parent of the default folder, because the kubelet cannot create it on a read-only path. */}}
 {{- with without (list $cni.binFolder) "/opt/cni/bin" | first }}{{ include "starling.cniFolder" (dict "pod" $.object.spec.template.spec "name" "bin" "path" .) }}{{ end }}
 {{- if eq (toString $cni.enabled) "false" }}{{ include "starling.withoutCNI" .object.spec.template }}{{ end }}
+{{- if .values.nodeAgent.udpGROForwarding }}
+{{- $_ := set (index .object.spec.template.spec.containers 0) "env" (list (dict "name" "STARLING_UDP_GRO_FORWARDING" "value" "true")) }}
+{{- end }}
 {{- end }}
 
 {{- /* The label tells the peers that slices cannot have overlay pod. */}}

@@ -77,6 +77,7 @@ extension ClusterSurvey {
     out.dataPath = dataPath(choices.platform)
     out.cni = cniFolders(choices.platform)
     out.allowsPlugin = choices.platform.allowsPlugin ?? out.allowsPlugin
+    out.allowsGROForwarding = choices.platform.allowsGROForwarding ?? out.allowsGROForwarding
     out.dnsConfigMaps = dnsConfigMaps(choices.platform)
     out.peerService = Exposure(facts, ExposureChoices())
       .peerService(at: PeerAddresses(facts).earlier ?? [])

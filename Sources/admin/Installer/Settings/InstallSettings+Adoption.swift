@@ -35,6 +35,8 @@ extension InstallSettings {
     if let agents = facts.agents {
       allowsPlugin =
         agents.spec.at("template", "metadata", "labels", ObjectNames.cniPlugin) != "false"
+      allowsGROForwarding =
+        agents.containers.first?["env"]?.array?.contains(Release.groForwarding) == true
     }
     guard let peers = facts.statefulSet else { return }
     // A changed image is an edit, and does not become that of the gateways.

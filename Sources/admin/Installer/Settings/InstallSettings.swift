@@ -24,6 +24,8 @@ public struct InstallSettings: Hashable, Sendable {
   var cni: CNIFolders?
   /// Whether node agents mount the CNI folders.
   var allowsPlugin = true
+  /// Whether node agents may change `rx-udp-gro-forwarding`.
+  var allowsGROForwarding = false
   /// The ConfigMaps in `kube-system` that a peer may edit besides those that it knows.
   var dnsConfigMaps: [String] = []
   /// The keys that webhooks may add, by the name of the policy.
@@ -66,6 +68,7 @@ public struct InstallSettings: Hashable, Sendable {
       cni = CNIFolders(conf: conf, bin: bin)
     }
     allowsPlugin = json["cniPlugin"] != false
+    allowsGROForwarding = json["udpGROForwarding"] == true
     dnsConfigMaps = json["dnsConfigMaps"]?.array?.compactMap(\.string) ?? []
     for policy in json["allowedKeys"]?.members ?? [] {
       allowedKeys[policy.name] = policy.value.array?.compactMap(\.string)
@@ -85,6 +88,7 @@ public struct InstallSettings: Hashable, Sendable {
       "cniConf": cni.map { .string($0.conf) }, "cniBin": cni.map { .string($0.bin) },
     ])
     if !allowsPlugin { json["cniPlugin"] = false }
+    if allowsGROForwarding { json["udpGROForwarding"] = true }
     json["dnsConfigMaps"] = .array(dnsConfigMaps.map(JSON.string))
     json["allowedKeys"] = .object(allowedKeys.mapValues { JSON.array($0.map(JSON.string)) })
     json["peerService"] = peerService?.json

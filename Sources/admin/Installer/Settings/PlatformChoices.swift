@@ -20,6 +20,7 @@ public struct PlatformChoices: Hashable, Sendable {
   public var cniConfFolder: String?
   /// Whether node agents mount the CNI folders.
   public var allowsPlugin: Bool?
+  public var allowsGROForwarding: Bool?
   /// The keys that webhooks may add to the peer's objects. They add to those of an earlier install.
   public var allowedAnnotations: [String] = []
 

@@ -82,6 +82,7 @@ struct Examiner: Sendable {
       found + (traffic?.obstacles() ?? []).filter { !found.contains(where: $0.isAlike) }
     out.failingCalls = await failingCalls()
     describeGateways(in: &out, view)
+    out.groDevices = await platform?.objects().flatMap(ClusterDiagnosis.groDevices)
     out.silentGateways = gateways.silentGateways
     await describeContacts(in: &out)
     out.pod = platform?.peerPods?.own.name

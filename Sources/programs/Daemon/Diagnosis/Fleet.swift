@@ -202,7 +202,8 @@ final class Fleet: Sendable {
     let common = await examiner.grantFindings() + slices + (state ?? [])
     return DoctorReport(
       peers: members.count, answered: members.count { $0.report != nil },
-      findings: CallDiagnosis(members, view: view).completing(fleet.findings + traffic) + common)
+      findings: CallDiagnosis(members, view: view).completing(fleet.findings + traffic) + common,
+      hints: Hint.all(members))
   }
 
   /// Asks both ends of each connection that failed for a second test.

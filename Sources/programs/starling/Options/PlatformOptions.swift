@@ -68,6 +68,13 @@ struct PlatformOptions: ParsableArguments {
   )
   var cniPlugin: Bool?
 
+  @Flag(
+    name: .customLong("udp-gro-forwarding"), inversion: .prefixedNo,
+    help:
+      "Whether node agents turn on rx-udp-gro-forwarding on the nodes that run a gateway, which speeds up bulk transfers. Default: no, or as installed."
+  )
+  var udpGROForwarding: Bool?
+
   @Option(
     help: ArgumentHelp(
       "Annotation that a webhook may add to the objects of Starling's peers. May be given several times.",
@@ -110,6 +117,7 @@ struct PlatformOptions: ParsableArguments {
     out.cniBinFolder = cniBinDir
     out.cniConfFolder = cniConfDir
     out.allowsPlugin = cniPlugin
+    out.allowsGROForwarding = udpGROForwarding
     out.allowedAnnotations = allowAnnotation
     return out
   }
