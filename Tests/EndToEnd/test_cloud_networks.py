@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+import subprocess
 import time
 
 import pytest
@@ -78,6 +79,30 @@ def test_a_firewall_between_nodes_is_named_and_keeps_their_taint(start_lab):
     assert_every_pod_reaches(eks, plain, "in-plain")
     assert_every_pod_reaches(plain, eks, f"in-{eks.name}")
     installed.assert_doctor_stays_clean(eks.name)
+
+
+def test_doctor_hints_at_gro_forwarding_and_the_option_lasts_until_the_uninstall(start_lab):
+    lab = start_lab(PLAIN, GKE)
+    plain = lab.clusters["plain"]
+
+    def ethtool(*words):
+        enter, target, *_ = plain.nodes[0].command()
+        return subprocess.check_output([enter, target, "--net", "ethtool", *words], text=True)
+
+    def hints():
+        status, said = starling("doctor", "--context=plain", "-o", "json")
+        return status, [(hint["code"], hint["cluster"]) for hint in json.loads(said).get("hints", [])]
+    ethtool("-K", "eth0", "gro", "on")
+    assert install(*lab.clusters)[0] == 0
+    eventually(lambda: hints() == (0, [("GROForwardingOff", "plain")]), WAIT_SECONDS, "the hint", 1)
+    assert f"eth0 of {plain.nodes[0].name}" in starling("doctor", "--context=plain")[1]
+
+    for flags in (["--udp-gro-forwarding"], []):
+        assert install("plain", flags=flags)[0] == 0
+        eventually(lambda: hints() == (0, []), WAIT_SECONDS, "no hint", 1)
+        assert "rx-udp-gro-forwarding: on" in ethtool("-k", "eth0")
+    assert starling("uninstall", "--context=plain", "--yes")[0] == 0
+    assert "rx-udp-gro-forwarding: off" in ethtool("-k", "eth0")
 
 
 def test_auto_mode_has_ordinary_names_and_a_balancer_of_nodes_has_a_front_door(start_lab):

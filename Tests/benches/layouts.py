@@ -2,12 +2,11 @@
 
 The lab's veth links pass buffers of 64 kB whole, and its gateways own their devices. In a cluster neither holds."""
 
-from lab import clusters, namespaces, node_lab
+from lab import clusters, namespaces, node_lab, pod_network
 from lab.pod_path import EXPORT, PodPath
 
 V4 = node_lab.V4
 TUNNEL = f"sl-{V4.slice}"
-POD_MTU = 1450
 
 
 def wire(lab: PodPath, port: str, machine: namespaces.Namespace) -> None:
@@ -17,42 +16,28 @@ def wire(lab: PodPath, port: str, machine: namespaces.Namespace) -> None:
     machine.check(["ethtool", "-K", "wan0", "gro", "on"])
 
 
-def gateways_in_pods(lab: PodPath, has_vxlan: bool, joins_forwarded: bool) -> None:
-    """Puts each gateway in a Pod of the second node, behind that node's NAT and a `wire`.
-
-    With `has_vxlan`, the Pod network has a VXLAN of its own between the nodes, as flannel has.
-    With `joins_forwarded`, the node's device also joins the UDP datagrams that it forwards."""
+def gateways_in_pods(lab: PodPath, has_vxlan: bool) -> None:
+    """Puts each gateway in a Pod of the second node, behind that node's NAT and a `wire`."""
     for name, side in lab.sides.items():
-        gateway, (caller, node) = side.gateways[0], (one.host for one in side.nodes)
-        inner, outer = V4.underlay(2), side.outside(0)
-        gateway.ip("link del eth0", f"link set wan0 netns {node.name}")
-        node.ip("link set wan0 up", f"addr add {side.outside(6)}/24 dev wan0")
-        # The Pod keeps its addresses. So the node's NAT changes nothing, but does all of its work.
-        for link, device, address in (("inner", "eth0", inner), ("outer", "wan0", outer)):
-            namespaces.connect(node, link, gateway, device)
-            node.ip(f"route add {address} dev {link}")
-            gateway.ip(f"addr add {address}/24 dev {device}")
-        node.check(["sysctl", "-qw", "net.ipv4.conf.all.proxy_arp=1", "net.ipv4.conf.eth0.proxy_arp=0",
-                    *(f"net.ipv4.neigh.{link}.proxy_delay=0" for link in ("inner", "outer", "wan0"))])
+        pod_network.move_gateway(side, has_vxlan)
+        gateway, node, outer = side.gateways[0], side.nodes[1].host, side.outside(0)
+        gateway.ip(f"link set wan0 netns {node.name}")
+        node.ip("link set wan0 up", f"addr add {side.outside(6)}/24 dev wan0", "route add default dev wan0")
+        # The Pod keeps its outer address. So the node's NAT changes nothing, but does all of its work.
+        namespaces.connect(node, "outer", gateway, "wan0")
+        node.ip(f"route add {outer} dev outer")
+        gateway.ip(f"addr add {outer}/24 dev wan0")
+        node.check(["sysctl", "-qw", *(setting for link in ("outer", "wan0") for setting in (
+            f"net.ipv4.conf.{link}.proxy_arp=1", f"net.ipv4.neigh.{link}.proxy_delay=0"))])
         node.check(["nft", "table ip port { chain inward { type nat hook prerouting priority dstnat; "
                            f"ip daddr {outer} dnat to {outer}; }}; }}"])
         wire(lab, f"to-{name}0", node)
-        node.check(["ethtool", "-K", "wan0", "rx-udp-gro-forwarding", "on" if joins_forwarded else "off"])
-        if has_vxlan:
-            _pod_vxlan(side)
-        else:
-            caller.ip(f"route add {inner} via {side.nodes[1].underlay}")
 
 
-def _pod_vxlan(side: node_lab.NodeCluster) -> None:
-    """As with flannel, only the packets for a Pod take it. Those for a node do not."""
-    for own, other in (side.nodes, side.nodes[::-1]):
-        own.host.ip(f"link add flannel.1 up address 02:00:00:00:00:0{own.number} mtu {POD_MTU} type vxlan id 1 "
-                    f"local {own.underlay} remote {other.underlay} dstport 8472 nolearning")
-        own.host.check(["sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0", "net/ipv4/conf/flannel.1/rp_filter=0"])
-    side.nodes[0].host.ip(f"route add {V4.underlay(2)} dev flannel.1",
-                          f"neigh add {V4.underlay(2)} lladdr 02:00:00:00:00:01 dev flannel.1")
-    side.gateways[0].ip(f"link set eth0 mtu {POD_MTU}")
+def await_shortcuts(lab: PodPath) -> None:
+    """Waits until the nodes send to the address of their gateway's node, which they first have to probe."""
+    for side in lab.sides.values():
+        clusters.eventually(lambda side=side: pod_network.next_hop(side) == side.nodes[1].underlay, 30, "the shortcut")
 
 
 def through_devices(lab: PodPath) -> str:

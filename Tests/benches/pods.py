@@ -9,7 +9,7 @@ The paths take turns, each in namespaces of its own and with links of MTU 1,500:
 - six-hops: as pods, with a veth pair in place of the tunnel.
 - routed, vxlan: as pods, in the layouts of real clusters. Each gateway is in a Pod of another node, behind a link that
   carries single packets. The Pod network routes, or has a VXLAN of its own.
-- routed-gro, vxlan-gro: the same with `rx-udp-gro-forwarding` on the device of the gateway's node.
+- routed-gro, vxlan-gro: the same with the agents' option for `rx-udp-gro-forwarding`.
 - nebula: as pods, with Nebula in place of the gateway processes.
 - haproxy: as direct, through a proxy on each node, with mutual TLS between them.
 
@@ -103,10 +103,13 @@ def connections(lab: clusters.Lab, client: namespaces.Namespace, server: namespa
 
 
 def between_pods(path: str, seconds: int) -> dict[str, float]:
-    with counting(path != "uncounted"), PodPath() as lab, AgentCounts(lab.directory / "a-node0.json") as counts:
+    option = unittest.mock.patch.dict(os.environ, STARLING_UDP_GRO_FORWARDING=str(path.endswith("-gro")).lower())
+    with option, counting(path != "uncounted"), PodPath() as lab, AgentCounts(lab.directory / "a-node0.json") as counts:
         if path.startswith(("routed", "vxlan")):
-            layouts.gateways_in_pods(lab, path.startswith("vxlan"), path.endswith("-gro"))
+            layouts.gateways_in_pods(lab, path.startswith("vxlan"))
         target = WITHOUT_GATEWAYS.get(path, PodPath.through_starling)(lab)
+        if path.startswith("vxlan"):
+            layouts.await_shortcuts(lab)
         out = connections(lab, lab.client, lab.server, target, seconds)
         end = tunnel_lab.iperf(lab.client, lab.server, target, seconds, port=PORT)
         out["counted_share"] = counts.total("answered") / out["connections"]

@@ -66,6 +66,8 @@ class NodeCluster:
         self.lan.ip("link add br0 up type bridge")
         self.network = 7 + 10 * index
         self.gateways = [self._gateway(number) for number in range(gateways)]
+        # The fields that differ for a gateway in a Pod, by its number.
+        self.gateway_pods = {}
         self.nodes = [NodeHost(self, number) for number in range(2)]
 
     def attach(self, namespace, number, device):
@@ -98,7 +100,7 @@ class NodeCluster:
         """Tells every node and gateway what there is."""
         for number, _ in enumerate(self.gateways):
             self._document(f"gw{number}", {
-                "role": "gateway", "underlay": self.underlay.underlay(2 + number), "slices": [
+                "role": "gateway", "underlay": self._place(number)["underlay"], "slices": [
                     self.slice(
                         family, nodeAddress=family.at(self.name, 1 + number),
                         nodes=[node.neighbour(family) for node in self.nodes])
@@ -108,14 +110,16 @@ class NodeCluster:
                 "role": "node", "underlay": node.underlay, "slices": [
                     self.slice(family, **self._of(node, family)) for family in self.families]})
 
+    def _place(self, gateway):
+        return self.gateway_pods.get(gateway, {"underlay": self.underlay.underlay(2 + gateway)})
+
     def _of(self, node, family):
         return {
             "nodeAddress": node.address(family), "chunk": node.chunk(family),
             "nodes": [other.neighbour(family) for other in self.nodes if other is not node],
             "namespaces": ["shop"], "sources": node.sources[family],
             "endpoints": node.endpoints[family], **node.settings,
-            "gateways": [{"address": family.at(self.name, 1 + number),
-                          "underlay": self.underlay.underlay(2 + number)}
+            "gateways": [{"address": family.at(self.name, 1 + number), **self._place(number)}
                          for number in range(len(self.gateways))]}
 
     def _document(self, name, document):
