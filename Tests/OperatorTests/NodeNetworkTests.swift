@@ -29,7 +29,7 @@ import Testing
     #expect(world.texts("endpoints", on: "node1") == ["10.100.1.2"])
     #expect(
       world.slice(on: "node1")["gateways"]
-        == [["address": "10.11.16.1", "underlay": "192.0.2.2"]])
+        == [["address": "10.11.16.1", "underlay": "192.0.2.2", "node": "192.0.2.11"]])
     let owner = world.objects.all(.nodeNetworks)[0].metadata["ownerReferences"]?.array?.first
     #expect(owner?["kind"] == "Node" && owner?["name"] == "node0")
   }

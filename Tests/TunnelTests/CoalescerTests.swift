@@ -84,19 +84,13 @@ import Testing
     }
   }
 
-  @Test func aSinglePacketGoesAsItCame() throws {
+  @Test func aSinglePacketGoesWithItsWholeChecksum() throws {
     let one = packet(payload: 100)
     let complete = try #require(merge([one], partial: false))
     #expect(
       complete == [Output(header: VirtioHeader(), packet: one.bytes(), packets: 1, device: 0)])
     let partial = try #require(merge([one]))
-    var header = one.header(segmentSize: 0)
-    header.segmentation = .none
-    header.headerLength = 0
-    #expect(
-      partial == [
-        Output(header: header, packet: one.bytes(partial: true), packets: 1, device: 0)
-      ])
+    #expect(partial == complete)
     // For any value in the field, the sum of the pseudo header is ours.
     var forged = one.bytes(partial: true)
     forged[36] ^= 0x55
