@@ -13,7 +13,7 @@ import pytest
 from lab import clusters, pod_network, wire
 from lab.clusters import eventually
 from test_node_networks import Case
-from test_nodes import V6
+from test_nodes import V4, V6
 
 pytestmark = pytest.mark.full
 
@@ -37,6 +37,7 @@ class PodCase(Case):
 class Checksums(PodCase):
     def test_connections_pass_a_routed_pod_network(self):
         self.move_gateways(has_vxlan=False)
+        pod_network.masquerade_nodes(self.a)
         self.start()
         self.assert_streams_pass()
 
@@ -106,30 +107,36 @@ class Shortcuts(PodCase):
 
     def test_a_pod_cannot_take_the_shortcut_under_its_nodes_address(self):
         self.move_gateways(has_vxlan=True)
-        gateway = self.a.gateways[0]
+        self.assert_only_the_node_reaches_the_gateway(self.client, self.a.gateways[0])
+
+    def assert_only_the_node_reaches_the_gateway(self, other, gateway):
         gateway.check(["nft", "table inet watch { chain in { type filter hook input priority -10; "
                               "udp dport 7901 udp length 99 counter; }; }"])
         self.start()
         self.sends_to(self.host.underlay)
         frame = (bytes(8) + b"\x02\x53" + socket.inet_aton(self.pod)).ljust(99 - 8, b"\0")
-        for sender in (self.client, self.node.host):
+        for sender in (other, self.node.host):
+            wire.send(sender, self.host.underlay, 7901, b"\0")
             wire.send(sender, self.host.underlay, 7901, frame)
         eventually(lambda: "packets 0 " not in gateway.check(["nft", "list table inet watch"]), 10, "a packet")
         self.assertIn("packets 1 ", gateway.check(["nft", "list table inet watch"]))
 
-    def test_a_device_with_checksums_is_replaced_only_where_the_node_masquerades(self):
-        """Releases before 0.4.0 made such devices."""
+    def test_a_host_that_the_nodes_firewall_keeps_from_its_vxlan_port_cannot_take_the_shortcut(self):
+        self.move_gateways(has_vxlan=True)
+        stranger, gateway = self.lab.namespace("stranger"), self.a.gateways[0]
+        self.a.attach(stranger, 99, "eth0")
+        self.host.host.check(["nft", "table inet zone { chain in { type filter hook input priority 0; "
+                                     f"ip saddr {V4.underlay(99)} udp dport 7901 drop; }}; }}"])
+        self.assert_only_the_node_reaches_the_gateway(stranger, gateway)
+
+    def start_with_checksums(self):
+        """Releases before 0.4.0 made such devices. Returns a function that says whether the node still has it."""
         def has_checksums():
             found = json.loads(self.node.inside("ip", "-j", "-d", "link", "show", device) or "[]")
             return not found or found[0]["linkinfo"]["info_data"].get("udp_csum", True)
-
-        def add_tunnel():
-            pod_network.add_vxlan(self.a)
-            eventually(lambda: not has_checksums(), 30, "a new device", 0.05)
-        pod_network.move_gateway(self.a, has_vxlan=False)
         self.start()
-        device, = (one["ifname"] for one in json.loads(self.node.inside("ip", "-j", "link", "show", "type", "vxlan"))
-                   if one)
+        links = json.loads(self.node.inside("ip", "-j", "link", "show", "type", "vxlan"))
+        device, = (one["ifname"] for one in links if one)
         self.node.agent.kill()
         hardware = "02:53:" + socket.inet_aton(self.node.underlay).hex(":")
         self.node.inside("ip", "link", "del", device)
@@ -138,8 +145,29 @@ class Shortcuts(PodCase):
         self.a.agent(self.node.host, "node0")
         with wire.Echo(self.server, 80):
             eventually(lambda: wire.answers(self.client, self.address, 80), 30, "an answer", 0.1)
+        return has_checksums
+
+    def test_a_device_with_checksums_is_replaced_if_the_node_masquerades(self):
+        pod_network.move_gateway(self.a, has_vxlan=False)
+        pod_network.masquerade_nodes(self.a)
+        has_checksums = self.start_with_checksums()
+        self.assert_no_request_is_lost(lambda: eventually(lambda: not has_checksums(), 30, "a new device", 0.05))
+
+    def test_a_device_with_checksums_stays_on_other_nodes(self):
+        pod_network.move_gateway(self.a, has_vxlan=False)
+        has_checksums = self.start_with_checksums()
+        time.sleep(6)
         self.assertTrue(has_checksums())
-        self.assert_no_request_is_lost(add_tunnel)
+
+
+class ShortcutsOfAnIPv6Slice(PodCase):
+    families = (V6, V4)
+
+    def test_the_probe_passes(self):
+        self.move_gateways(has_vxlan=True)
+        self.start()
+        eventually(lambda: pod_network.next_hop(self.a) == self.host.underlay, 30, "the shortcut")
+        self.assert_streams_pass()
 
 
 class GROForwarding(PodCase):

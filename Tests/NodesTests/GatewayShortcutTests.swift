@@ -9,9 +9,10 @@ import Testing
   private let own = IPAddress(v4: 0xc000_020b)
   private let slice: SlicePart
 
-  private static func tunnels(_ device: JSON) -> PodTunnels {
+  private static func tunnels(_ device: JSON, other: JSON = "ether") -> PodTunnels {
     PodTunnels(
-      addresses: [["ifname": "tunl0", "link_type": "ipip"]], vxlan: [["ifname": "flannel.1"]],
+      addresses: [["ifname": "tunl0", "link_type": "ipip"], ["link_type": other]],
+      vxlan: [["ifname": "flannel.1"]],
       routes: [[["dst": "10.244.1.0/24", "dev": device], ["dst": "192.0.2.0/24", "dev": "eth0"]]])
   }
 
@@ -31,7 +32,7 @@ import Testing
   private mutating func run(rounds: Int, pings: Bool = true, probes: Bool = true) -> Int {
     let gateway: Set = [slice.gateways[0].address]
     return (0..<rounds).reduce(0) { count, _ in
-      let sent = shortcuts.ask(identifier: 1).count
+      let sent = shortcuts.ask(identifier: 1).count / 2
       shortcuts.endRound(pings: pings ? gateway : [], probes: probes && sent > 0 ? gateway : [])
       return count + sent
     }
@@ -48,10 +49,13 @@ import Testing
     #expect(run(rounds: GatewayShortcuts.pause) == 0)
   }
 
-  @Test(arguments: [("flannel.1", 1), ("tunl0", 1), ("eth0", 0), ("wireguard.cali", 0)])
+  @Test(arguments: [("flannel.1", 1), ("tunl0", 1), ("eth0", 0)])
   mutating func onlyAnUnencryptedTunnelIsBypassed(device: String, probes: Int) {
     shortcuts.expect([slice], at: own, tunnels: Self.tunnels(.string(device)))
     #expect(run(rounds: 3) == probes)
+    shortcuts = GatewayShortcuts()
+    shortcuts.expect([slice], at: own, tunnels: Self.tunnels(.string(device), other: "none"))
+    #expect(run(rounds: 3) == 0)
   }
 
   @Test mutating func aNodeStillForwardsToAGatewayThatHasJustLeft() throws {
@@ -59,7 +63,7 @@ import Testing
     shortcuts.expect([], at: node, tunnels: tunnels)
     run(rounds: GatewayShortcuts.grace - 1)
     let chains = GatewayShortcuts.chains([], ways: shortcuts.ways, at: node, tunnels: tunnels)
-    #expect(chains.map(\.name) == ["shortcuts"])
+    #expect(chains.map(\.name) == ["shortcuts", "shortcut-senders"])
     run(rounds: 1)
     #expect(GatewayShortcuts.chains([], ways: shortcuts.ways, at: node, tunnels: tunnels).isEmpty)
   }

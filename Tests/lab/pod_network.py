@@ -26,14 +26,19 @@ def move_gateway(side: NodeCluster, has_vxlan: bool) -> None:
         caller.host.ip(f"route add {address} via {node.underlay}")
 
 
+def masquerade_nodes(side: NodeCluster) -> None:
+    """Flannel masquerades a node's packets for the Pods of other nodes, with each backend (its `MasqRules`)."""
+    ip, pods = side.underlay.table, side.underlay.pod_range
+    side.nodes[0].host.check(["nft", f"add rule {ip} main post {ip} saddr != {pods} {ip} daddr "
+                                     f"{side.underlay.pod(1, GATEWAY)} masquerade fully-random"])
+
+
 def add_vxlan(side: NodeCluster) -> None:
-    """Only the packets for a Pod take the tunnel. Flannel masquerades those that do not come from a Pod
-    (`MasqRules` in flannel-io/flannel)."""
-    family, ip = side.underlay, side.underlay.table
+    """Only the packets for a Pod take the tunnel."""
+    family = side.underlay
+    masquerade_nodes(side)
     for own, other in (side.nodes, side.nodes[::-1]):
         here, there = (family.pod(node.number, 250) for node in (own, other))
-        own.host.check([
-            "nft", f"add rule {ip} main post {ip} saddr != {family.pod_range} oifname flannel.1 masquerade"])
         own.host.ip(f"link add flannel.1 up address 02:00:00:00:00:0{own.number} mtu {POD_MTU[family.bits]} "
                     f"type vxlan id 1 local {own.underlay} remote {other.underlay} dstport 8472 nolearning",
                     f"addr add {here}/{family.bits} dev flannel.1{family.suffix}",

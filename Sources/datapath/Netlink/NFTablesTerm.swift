@@ -50,6 +50,8 @@ public enum NFTerm: Hashable, Sendable {
   case isNew
   /// `ct status dnat`
   case isTranslated
+  /// `ct status snat`
+  case hasOtherSource
   /// `ct mark MARK`
   case hasMark(UInt32)
   /// `tcp flags & (syn | rst) == 0 reject with tcp reset`
@@ -143,9 +145,9 @@ public enum NFTerm: Hashable, Sendable {
       message.expression("ct", [1: NetlinkMessage.register, 2: 0])
       message.mask([8, 0, 0, 0])
       message.compare([0, 0, 0, 0], isEqual: false)
-    case .isTranslated:
+    case .isTranslated, .hasOtherSource:
       message.expression("ct", [1: NetlinkMessage.register, 2: 2])
-      message.mask([32, 0, 0, 0])
+      message.mask([self == .isTranslated ? 32 : 16, 0, 0, 0])
       message.compare([0, 0, 0, 0], isEqual: false)
     case .hasMark(let mark):
       message.expression("ct", [1: NetlinkMessage.register, 2: 3])

@@ -19,9 +19,8 @@ struct GROKeeper {
 
   /// - Parameter verifies: true to look at the same devices again.
   mutating func keep(_ devices: [String], verifies: Bool = false) throws {
-    guard exchange(&kept, with: devices) != devices || (verifies && !devices.isEmpty) else {
-      return
-    }
+    guard kept != devices || (verifies && !devices.isEmpty) else { return }
+    kept = nil
     let feature = DeviceFeature.udpGROForwarding
     wasted = devices.filter { device in
       (try? DeviceFeature.gro.state(of: device).isOn) == true
@@ -35,9 +34,11 @@ struct GROKeeper {
     // The record comes first, so that no change is left without one.
     let record = changed.union(wasted).intersection(wanted)
     if record != changed { try write(record) }
-    guard isAllowed else { return }
-    for device in wasted { try feature.set(true, on: device) }
-    wasted = []
+    if isAllowed {
+      for device in wasted { try feature.set(true, on: device) }
+      wasted = []
+    }
+    kept = devices
   }
 
   private func read() throws -> Set<String> {

@@ -12,6 +12,8 @@ struct HostTables {
   private var fingerprints: [String: Int] = [:]
   private var lease = DiversionLease(now: SystemClock.now)
   private var forwarded = ForwardCounters()
+  /// True once `firewallProblem` has found `HostRules.masqueraded` above 0.
+  private(set) var isMasqueraded = false
 
   /// Writes what the kernel lacks of a table, and returns true if it lacked the whole table.
   @discardableResult
@@ -51,7 +53,9 @@ struct HostTables {
   /// Returns which chain of another program drops the slices' connections, with the fix; `nil` if they pass.
   mutating func firewallProblem() throws -> String? {
     let table = HostRules.empty
-    forwarded.observe(table.counters(try Self.request(table.counterListing)))
+    let counters = table.counters(try Self.request(table.counterListing))
+    if counters[HostRules.masqueraded] ?? 0 > 0 { isMasqueraded = true }
+    forwarded.observe(counters)
     guard forwarded.isBlocked else { return nil }
     let chains = NFBaseChain.all(in: try Self.request(NFBaseChain.listing))
     return FirewallChain.dropping(among: chains).first.map { chain in

@@ -52,8 +52,6 @@ struct NodeKernel {
   private var routing: NodeRouting?
   private var innerAddresses: JSON?
   private var hasGate = false
-  /// The families in which the node translates its own VXLAN packets.
-  private var masqueraded: Set<IPAddress.Family> = []
 
   init(role: NodeDocument.Role, options: NodeOptions) {
     self.role = role
@@ -93,9 +91,6 @@ struct NodeKernel {
       routeMTUs: RouteMTUs(addresses: addresses, routes: routes),
       tunnels: PodTunnels(addresses: addresses, vxlan: vxlan, routes: routes),
       defaultDevices: GRODevices.ofDefaultRoutes(routes))
-    // A network plugin with a tunnel masquerades the node's own packets to the Pods of other nodes.
-    let families = Set([IPAddress.Family.v4, .v6].filter(found.tunnels.exist))
-    if exchange(&masqueraded, with: families) != families { routing = nil }
     surroundings = found
     return found
   }
@@ -217,11 +212,11 @@ struct NodeKernel {
       link = plan.link
     }
     if let failure { throw failure }
-    if masqueraded.contains(.v6) { try finishChecksums(before: plan.routing.devices(over: .v6)) }
+    if hostTables.isMasqueraded { try finishChecksums(before: plan.routing.devices(over: .v6)) }
     routing = plan.routing
   }
 
-  /// See `KernelPlan` for the reason. It also ends segmentation offload, which the plugin's tunnel would end anyway.
+  /// See `KernelPlan` for the reason. It also ends segmentation offload, so it is only for nodes that need it.
   private func finishChecksums(before devices: [String]) throws {
     try inside { for device in devices { try DeviceFeature.checksums.set(false, on: device) } }
   }
@@ -233,7 +228,7 @@ struct NodeKernel {
       routes: try inner.readFamilies("route show proto 83"),
       neighbours: try inner.read("neigh show nud permanent"),
       forwarding: try IPTool(namespace: inner.namespace, program: "bridge").read("fdb show"),
-      isMasqueraded: masqueraded.contains(.v4))
+      isMasqueraded: hostTables.isMasqueraded)
   }
 
   /// Neighbouring lines for one program go to it at once.
@@ -391,7 +386,12 @@ struct NodeKernel {
     return try inside { try rules.accessCounts(watch) }
   }
 
-  mutating func firewallProblem() throws -> String? { try hostTables.firewallProblem() }
+  /// Reads the counters of the node's own network.
+  mutating func firewallProblem() throws -> String? {
+    let wasMasqueraded = hostTables.isMasqueraded
+    defer { if hostTables.isMasqueraded != wasMasqueraded { routing = nil } }
+    return try hostTables.firewallProblem()
+  }
 
   // MARK: Pods' links
 

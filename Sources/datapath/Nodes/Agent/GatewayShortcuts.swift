@@ -9,7 +9,7 @@ internal import Rulesets
 /// tunnels. So the packets go to the gateway's node, which forwards them to the Pod. That node may have a firewall, or an
 /// agent of an earlier release. A shortcut is therefore used only after a probe has passed it, and until a ping is lost.
 ///
-/// It is for IPv4 only: over IPv6, the node's device has no segmentation offload to keep.
+/// It is for IPv4 only: over IPv6, a node with such a tunnel has to turn segmentation offload off.
 public struct GatewayShortcuts: Sendable {
   /// The underlay addresses of a gateway.
   public struct Place: Hashable, Comparable, Sendable {
@@ -46,6 +46,10 @@ public struct GatewayShortcuts: Sendable {
   /// The rounds for which a node still forwards to a gateway that has left its document: a minute.
   static let grace = 200
 
+  /// The addresses that a node's firewall has let through to its VXLAN port. Only their packets go on to a gateway, because
+  /// those skip the input chains. A node stays in the set while its kernel answers the gateway's pings.
+  private static let senders = NFTerm.Senders("vxlan-senders", .v4)
+
   private struct State: Sendable {
     /// The ping that stands for the gateway in all slices.
     var ping: VXLANPing
@@ -72,11 +76,13 @@ public struct GatewayShortcuts: Sendable {
   public mutating func expect(_ slices: [SlicePart], at underlay: IPAddress, tunnels: PodTunnels) {
     let old = exchange(&states, with: [:])
     for place in exchange(&present, with: []) { departed[place] = Self.grace }
-    for slice in slices where tunnels.exist(for: .v4) {
+    for slice in slices where tunnels.exist {
       for gateway in slice.gateways {
         guard let place = Place(gateway), present.insert(place).inserted else { continue }
         departed[place] = nil
-        guard place.node != underlay, tunnels.carry(place.pod), !tunnels.carry(place.node) else {
+        guard place.node != underlay, tunnels.carry(place.pod), !tunnels.carry(place.node),
+          !tunnels.mayBeEncrypted
+        else {
           continue
         }
         let ping = VXLANPing(to: gateway, in: slice, from: underlay)
@@ -97,7 +103,9 @@ public struct GatewayShortcuts: Sendable {
         states[place]?.roundsToProbe -= 1
       } else if state.isAnswering {
         states[place]?.roundsToProbe = Self.pause
-        probes.append(Probe(node: place.node, payload: state.ping.bytes(identifier: identifier)))
+        // The first packet is for the node itself, and puts this one among the `senders` there.
+        let payloads = [[0], state.ping.bytes(identifier: identifier)]
+        probes += payloads.map { Probe(node: place.node, payload: $0) }
       }
     }
     return probes
@@ -120,17 +128,17 @@ public struct GatewayShortcuts: Sendable {
   static func chains(
     _ slices: [SlicePart], ways: Ways, at underlay: IPAddress, tunnels: PodTunnels
   ) -> [NFTable.Chain] {
-    guard tunnels.exist(for: .v4) else { return [] }
+    guard tunnels.exist else { return [] }
     var (own, others) = ([[NFTerm]](), [[NFTerm]]())
+    let port: [NFTerm] = [.transport(17), .port(UInt16(KernelPlan.vxlanPort))]
+    let remember = NFTerm.remember(senders, seconds: 600)
     for place in ways.known.union(slices.flatMap(\.gateways).compactMap(Place.init)).sorted() {
       guard let node = IPPrefix(place.node, length: 32) else { continue }
       // The inner frame, with its destination first, follows the UDP and VXLAN headers.
-      let packets: [NFTerm] = [
-        .destination(node), .transport(17), .port(UInt16(KernelPlan.vxlanPort)),
-        .payload(at: 16, KernelPlan.hardwareBytes(of: place.pod)),
-      ]
+      let hardware = NFTerm.payload(at: 16, KernelPlan.hardwareBytes(of: place.pod))
+      let packets = [NFTerm.destination(node)] + port + [hardware]
       if place.node == underlay {
-        own.append(packets + [.readdress(place.pod)])
+        own.append(packets + [.isAmong(senders), remember, .readdress(place.pod)])
       } else {
         others.append(packets + [.drop])
       }
@@ -139,6 +147,9 @@ public struct GatewayShortcuts: Sendable {
       // Not NAT: the packets for the node and for each of its gateways have the same addresses and ports. It comes before
       // connection tracking, so that the plugin's rules see a packet for the Pod.
       NFTable.Chain("shortcuts", .filter, .prerouting, priority: -301, rules: own),
+      NFTable.Chain(
+        "shortcut-senders", .filter, .input, priority: 300,
+        rules: own.isEmpty ? [] : [port + [remember]]),
       // A Pod's packet would arrive masqueraded, and pass a NetworkPolicy that lets only nodes reach the gateway.
       NFTable.Chain("no-shortcuts", .filter, .forward, priority: -301, rules: others),
     ].filter { !$0.rules.isEmpty }

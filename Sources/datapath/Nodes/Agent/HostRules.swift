@@ -31,10 +31,12 @@ public enum HostRules {
     let strays = gone.sorted().compactMap { address -> [NFTerm]? in
       IPPrefix(address, length: address.family.bits).map { [.from(link), .destination($0), .drop] }
     }
+    let watches = routes.isEmpty ? [] : masqueradeWatches(slices)
     table.chains = [
-      NFTable.Chain("leaks", .filter, .postrouting, priority: 0, rules: leaks + strays)
+      NFTable.Chain("leaks", .filter, .postrouting, priority: 0, rules: leaks + strays + watches)
     ]
     guard !routes.isEmpty else { return table }
+    table.chains.append(NFTable.Chain(masqueraded, rules: [[.count(masqueraded)]]))
     let doors = slices.map { (range: $0.cidr, rules: DoorRules($0, own: own)) }
     var entries: [[NFTerm]] = []
     for (range, rules) in doors {
@@ -51,6 +53,20 @@ public enum HostRules {
   }
 
   private static let link = NodePacketRules.hostLink
+
+  /// The counter of the VXLAN packets for gateways whose source the network plugin translates, as flannel does with each
+  /// of its backends. See `KernelPlan` for what that does to checksums.
+  public static let masqueraded = "masqueraded"
+
+  private static func masqueradeWatches(_ slices: [SlicePart]) -> [[NFTerm]] {
+    let pods = Set(slices.flatMap(\.gateways).map(\.underlay)).sorted()
+    return pods.compactMap { IPPrefix($0, length: $0.family.bits) }.map {
+      [
+        .destination($0), .transport(17), .port(UInt16(KernelPlan.vxlanPort)), .hasOtherSource,
+        .jump(masqueraded),
+      ]
+    }
+  }
 
   /// Drops the first packet of a caller outside of a slice, if kube-proxy has given it a borrowed endpoint. The agent's
   /// namespace would drop it too, but after the node has stored the choice. This way the repeated packet gets a new one.

@@ -15,7 +15,7 @@ public enum KernelReader {
   ///   - routes: of `ip -j route show proto 83`, both families.
   ///   - neighbours: of `ip -j neigh show nud permanent`.
   ///   - forwarding: of `bridge -j fdb show`.
-  ///   - isMasqueraded: true if the node translates VXLAN packets over IPv4, so that they must have no checksum.
+  ///   - isMasqueraded: true if the node translates its VXLAN packets, so that those over IPv4 must have no checksum.
   public static func items(
     links: JSON, addresses: JSON, routes: [JSON], neighbours: JSON, forwarding: JSON,
     isMasqueraded: Bool = false
