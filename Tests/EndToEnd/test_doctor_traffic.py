@@ -54,6 +54,7 @@ class ExportedPorts(fleet.FleetCase):
             checks = [(one["from"], one["check"]) for one in json.loads(done.stdout)]
             return done.returncode == 1 and check in checks
         clusters.eventually(lambda: verify_fails("a", "forwarding"), WAIT_SECONDS, "verify agrees")
+        self.assertTrue(verify_fails("a", "export"), "scripts of release 0.2.0 read this check")
         self.run_cure(finding)
 
         # Only a connection shows whether a named set matches.

@@ -129,6 +129,33 @@ def test_root_leaves_the_files_to_the_peers_user(site, monkeypatch):
     runs_as_user()
 
 
+def test_an_unprivileged_peer_runs_with_standalone_options_and_no_platform(site, monkeypatch):
+    """Release 0.2.0 ignored these options."""
+    needs.other_users()
+    lab, data = site.lab, site.directory / "data"
+    shutil.copy(clusters.binaries() / "starling", lab.directory / "starling")
+    (lab.directory / "starlingd").symlink_to("starling")
+    monkeypatch.setenv("STARLING_BIN", str(lab.directory))
+    lab.directory.chmod(0o755)
+    data.mkdir(mode=0o700)
+    os.chown(data, USER, USER)
+    lab.wrapper = AS_USER
+    options = site.configuration()
+    del options["platform"]
+    monkeypatch.setattr(site, "configuration", lambda: options)
+    site.start()
+    clusters.eventually(lambda: site.api("/v1/status"), 30, "the API")
+    site.cli("admit", site.name, "--yes")
+    site.wait_joined()
+    site.cli("slice", "create", "blue", "--wait")
+    site.kill(signal.SIGTERM)
+    assert site.process.returncode == 0
+
+    options["platform"] = "standalone"
+    site.start()
+    assert site.process.wait(60) == 77
+
+
 def test_the_unit_retries_for_ever_with_a_pause():
     unit = configparser.ConfigParser(interpolation=None, strict=False)
     unit.read(UNIT)

@@ -28,6 +28,8 @@ peer:
   # Options by their names in the environment, see docs/reference/configuration.md. For example:
   # {STARLING_ADVERTISE: "203.0.113.10:7946", STARLING_LOG_LEVEL: debug}
   options: {}
+  # A new peer restarts until the Secret starling-join exists. Otherwise it reads that Secret only once, at its start.
+  waitForToken: false
   # How the peers of other clusters reach this cluster's.
   service:
     type: LoadBalancer

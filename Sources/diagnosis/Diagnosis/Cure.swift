@@ -53,6 +53,8 @@ struct Cure {
     case .sliceInvalid: "Correct the manifest."
     case .sliceNotServed:
       "If the reason is a fault of the host or node, correct that; the peer retries. Otherwise correct the manifest."
+    case .clusterInNoSlice:
+      "With an admin's key, add it to a slice, or remove it from the ClusterSet."
     case .clusterNotJoined: "Let the cluster join, or remove it from the slice."
     case .clusterDrained: "If its maintenance is over, send traffic to it again."
     case .namespaceNotInSlice: "Add the namespace to the slice."
@@ -112,7 +114,7 @@ struct Cure {
     case .routeConflict: "Delete the route, or give the slice another `cidr`."
     case .rangeOverlap: "Give the slice another `cidr`."
     case .resolverNotForwarding:
-      "Forward the zones to the peer: run `starling setup --resolver` on the host, or see docs/guides/resolvers.md."
+      "Forward the zones to the peer: run `starling up --resolver` on the host, or see docs/guides/resolvers.md."
     case .resolverNotAllowed: "Set `standalone.dns.clients: all`, and restart starlingd."
     case .endpointsStale:
       "Cure this cluster's other findings, so that its peers can follow the change."
@@ -171,6 +173,7 @@ struct Cure {
     case .stateDiffers: "starling log --rejected"
     case .trustAlarm, .editConflict: "starling conflicts"
     case .sliceInvalid, .sliceNotServed, .rangeOverlap: "starling edit slice \(facts.slice)"
+    case .clusterInNoSlice: "starling slice join \(facts.slice) \(cluster) --namespace '*'"
     case .clusterNotJoined: "starling slice leave \(facts.slice) \(cluster)"
     case .spreadShort, .spreadLimited: "starling explain spread/\(facts.deployment)"
     case .signerExpired: "starling revoke \(facts.grant)"

@@ -84,7 +84,8 @@ extension Facts {
       [.name(\.namespace)]
     case .peerNotAdmitted, .peersOnOneNode, .gatewaysOnOneNode: [.name(\.namespace), .name(\.pod)]
     case .loadBalancerPending, .failbackStalled: [.name(\.namespace), .name(\.service)]
-    case .sliceInvalid, .sliceNotServed, .rangeOverlap, .clusterNotJoined, .sliceStalled,
+    case .sliceInvalid, .sliceNotServed, .rangeOverlap, .clusterNotJoined, .clusterInNoSlice,
+      .sliceStalled,
       .blockUnsupported, .accessUnsupported:
       [.name(\.slice)]
     case .namespaceNotInSlice: [.name(\.slice), .list(\.namespaces) { $0 }]

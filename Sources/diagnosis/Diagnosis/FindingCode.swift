@@ -34,6 +34,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case sliceInvalid = "SliceInvalid"
   case sliceNotServed = "SliceNotServed"
   case clusterNotJoined = "ClusterNotJoined"
+  case clusterInNoSlice = "ClusterInNoSlice"
   case clusterDrained = "ClusterDrained"
   case olderSigner = "OlderSigner"
   case signerExpired = "SignerExpired"
@@ -123,7 +124,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .sliceMissing, .sliceStalled, .annotationIgnored, .nameAmbiguous, .limitReached,
       .checkFailing, .probeFailing, .probeNeverAnswered, .probesUnavailable, .connectionsDenied,
       .connectionsNotCounted, .endpointsStale, .objectIgnored, .databaseSplit, .primaryNotDeclared,
-      .gatewayNotAnswering:
+      .gatewayNotAnswering, .clusterInNoSlice:
       .warning
     default: .error
     }
@@ -150,7 +151,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
       .clusterRebuilt, .spreadShort, .spreadLimited, .olderSigner, .signerExpired,
       .blockUnsupported, .accessUnsupported, .connectionsFailing, .connectionsDenied,
       .endpointsStale, .failbackStalled, .databaseSplit, .noPrimary, .primaryNotEnforced,
-      .primaryNotDeclared,
+      .primaryNotDeclared, .clusterInNoSlice,
     ].contains(self)
   }
 

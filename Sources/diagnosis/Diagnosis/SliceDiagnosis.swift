@@ -18,6 +18,7 @@ public enum SliceDiagnosis {
         + (isKept ? " from other clusters; some of its own clients stay" : "")
       return Finding(.clusterDrained, "cluster/\(cluster)", message).attributed(to: cluster)
     }
+    out += outsideOfSlices(view)
     for slice in view.slices.values {
       for member in slice.members where view.clusters[member.cluster]?.info == nil {
         out.append(
@@ -52,6 +53,19 @@ public enum SliceDiagnosis {
       }
     }
     return out.bounded
+  }
+
+  private static func outsideOfSlices(_ view: ClustersetView) -> [Finding] {
+    guard let first = view.slices.keys.min() else { return [] }
+    let members = Set(view.slices.values.flatMap(\.members).map(\.cluster))
+    return view.clusters.filter { $0.value.info != nil && !members.contains($0.key) }.keys.sorted()
+      .map {
+        Finding(
+          .clusterInNoSlice, "cluster/\($0)",
+          "it is in no slice, so it neither calls nor exports services",
+          facts: Facts(slice: first)
+        ).attributed(to: $0)
+      }
   }
 
   /// A plan refuses such members, but a package manager or Helm can take a release back.

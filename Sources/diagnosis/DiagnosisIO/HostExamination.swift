@@ -30,7 +30,7 @@ package struct HostExamination: Sendable {
     out.mayAdministerNetwork = Self.mayAdministerNetwork
     guard out.mayAdministerNetwork else { return out }
 
-    let needsLookup = out.needsLookup
+    let needsLookup = out.needsLookup || (SystemResolver.isConfigured && !slices.isEmpty)
     async let lookup = needsLookup ? lookUpZone() : nil
     async let routes = routes()
     async let closed = isThorough ? closedEndpoints() : []
@@ -49,7 +49,7 @@ package struct HostExamination: Sendable {
   }
 
   /// CAP_NET_ADMIN is bit 12 (capabilities(7)).
-  private static var mayAdministerNetwork: Bool {
+  package static var mayAdministerNetwork: Bool {
     let line = read("/proc/self/status").split(separator: "\n").first { $0.hasPrefix("CapEff:") }
     return line.flatMap { UInt64($0.suffix(16), radix: 16) }.map { $0 & 1 << 12 != 0 } ?? true
   }
@@ -72,7 +72,14 @@ package struct HostExamination: Sendable {
     {
       return .systemdResolved(isFound: !found.isEmpty)
     }
-    return .resolvConf(await Prober().zone(at: Prober.systemServers))
+    let servers = Prober.systemServers
+    for server in SystemResolver.setup.rotates && servers.count > 1 ? servers : [] {
+      let result = await Prober().zone(at: [server])
+      guard result.outcome != .passed else { continue }
+      let detail = "with `options rotate`, programs ask each server in turn; \(result.detail)"
+      return .resolvConf(ProbeResult(result.check, result.outcome, detail))
+    }
+    return .resolvConf(await Prober().zone(at: servers))
   }
 
   private func closedEndpoints() async -> [(service: LocalService, detail: String)] {
@@ -86,7 +93,16 @@ package struct HostExamination: Sendable {
       }
     }
     return await targets.shuffled().prefix(128).concurrentMap { service, endpoint in
-      await Prober().knock(endpoint).map { (service: service, detail: "\(endpoint): \($0)") }
+      await Self.problem(at: endpoint).map { (service: service, detail: "\(endpoint): \($0)") }
     }.compactMap { $0 }
+  }
+
+  private static func problem(at endpoint: IPEndpoint) async -> String? {
+    // Linux would connect this host to itself.
+    guard endpoint.address.value != 0 else { return "a wildcard is not an address; use 127.0.0.1" }
+    guard let error = await Prober().knock(endpoint) else { return nil }
+    let twin = IPEndpoint(IPAddress(v6: 1), port: endpoint.port)
+    guard endpoint.address.isLoopback, await Prober().accepts(at: twin) else { return "\(error)" }
+    return "\(error); the server listens on \(twin), which other clusters cannot reach"
   }
 }

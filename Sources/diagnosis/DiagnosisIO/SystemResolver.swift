@@ -9,6 +9,11 @@ internal import Host
 package enum SystemResolver {
   private static let timeout: Duration = .seconds(3)
 
+  /// Exists while the admin wants this host's programs to find the names of slices. DHCP clients replace `resolv.conf`.
+  package static let intentFile = "/etc/starling/resolver-configured"
+
+  package static var isConfigured: Bool { FileManager.default.fileExists(atPath: intentFile) }
+
   package static var setup: ResolverSetup {
     func text(_ path: String) -> String {
       (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""

@@ -160,7 +160,12 @@ struct APIRoutes: Sendable {
       }
     }
     v1.get("probe") { request, _ in
-      try await answer(.probe(name: try request.query(allowing: "name")["name"] ?? ""))
+      let query = try request.query(allowing: "name", "port")
+      let port = query["port"].flatMap { UInt16($0) }
+      guard port != nil || query["port"] == nil else {
+        throw APIProblem.badRequest("port is not a number from 0 to 65535.")
+      }
+      return try await answer(.probe(name: query["name"] ?? "", port: port))
     }
     v1.get("flows") { request, _ in
       let query = try request.query(

@@ -66,7 +66,7 @@ public enum APIDiagnosisRequest: Hashable, Sendable {
   /// The `ProbeResult`s of all peers for their paths through tunnels.
   case verify
   /// The `ProbeResult`s of this peer for a service's name.
-  case probe(name: String)
+  case probe(name: String, port: UInt16? = nil)
   /// The `Activity` of each cluster that answers.
   case activity
   /// The `AccessReport` of each cluster that shares a slice with this one.

@@ -154,7 +154,7 @@ extension ClusterCA {
     guard !content.isExposed else {
       throw .unusable(
         "\(path): other users can read the CA's key (mode 0\(String(content.mode, radix: 8))); "
-          + "run: chmod 600 \(path)")
+          + "run: chmod 600 \(path.shellWord)")
     }
     return try ClusterCA(pem: String(decoding: content.bytes, as: UTF8.self), path: path)
   }

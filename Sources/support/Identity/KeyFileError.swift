@@ -1,3 +1,5 @@
+internal import Base
+
 /// The reason why a key file cannot be used: one line that says what to do.
 public enum KeyFileError: Error, Hashable, Sendable, CustomStringConvertible {
   case notFound(String)
@@ -33,7 +35,7 @@ public enum KeyFileError: Error, Hashable, Sendable, CustomStringConvertible {
       "\(path): the file exists already; it is not overwritten"
     case .exposed(let path, let mode):
       "\(path): other users can read this key (mode 0\(String(mode, radix: 8))); "
-        + "run: chmod 600 \(path); on a file system without modes (a USB stick) copy it first: "
+        + "run: chmod 600 \(path.shellWord); on a file system without modes (a USB stick) copy it first: "
         + "install -m 600 \(path) ~/.config/starling/"
     case .notAKeyFile(let path):
       "\(path): not a Starling key file"

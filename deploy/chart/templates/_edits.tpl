@@ -36,8 +36,9 @@
 {{- range $peer.env }}
 {{- if eq .name "STARLING_KUBERNETES_GATEWAY_IMAGE" }}{{ $_ := set . "value" $.images.starling }}{{ end }}
 {{- if eq .name "STARLING_KUBERNETES_GATEWAY_NODE_IMAGE" }}{{ $_ := set . "value" (index $.images "starling-node") }}{{ end }}
-{{- if not (hasKey $options .name) }}{{ $env = append $env . }}{{ end }}
+{{- if not (or (hasKey $options .name) (and $.values.peer.waitForToken (eq .name "STARLING_JOIN_TOKEN"))) }}{{ $env = append $env . }}{{ end }}
 {{- end }}
+{{- if .values.peer.waitForToken }}{{ $env = append $env (dict "name" "STARLING_JOIN_TOKEN_FILE" "value" "/etc/starling-join/token") }}{{ end }}
 {{- range $name, $value := $options }}{{ $env = append $env (dict "name" $name "value" $value) }}{{ end }}
 {{- $_ := set $peer "env" $env }}
 {{- if .cluster.hasVolumes }}
@@ -47,6 +48,12 @@
 {{- else }}
 {{- $_ := unset .object.spec "volumeClaimTemplates" }}
 {{- $_ := set .object.spec.template.spec "volumes" (list (dict "name" "data" "emptyDir" dict)) }}
+{{- end }}
+{{- /* The volume is optional, because a peer that has joined has to start without the Secret. */}}
+{{- if .values.peer.waitForToken }}
+{{- $pod := .object.spec.template.spec }}
+{{- $_ := set $pod "volumes" (append ($pod.volumes | default list) (dict "name" "join" "secret" (dict "secretName" "starling-join" "optional" true))) }}
+{{- $_ := set $peer "volumeMounts" (append $peer.volumeMounts (dict "name" "join" "mountPath" "/etc/starling-join" "readOnly" true)) }}
 {{- end }}
 {{- end }}
 

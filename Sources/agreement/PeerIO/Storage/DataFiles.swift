@@ -15,6 +15,9 @@ package enum DataFiles {
     commandedServices, "lock",
   ]
 
+  /// Returns true for the name of one of those files, or of a copy of it.
+  package static func isOwn(_ name: String) -> Bool { prefixes.contains(where: name.hasPrefix) }
+
   struct Exposure: Sendable {
     /// Files that had rights for others, with their modes; sorted.
     var files: [(name: String, mode: UInt32)] = []

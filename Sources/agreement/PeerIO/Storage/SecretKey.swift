@@ -18,7 +18,8 @@ package enum SecretKey {
     } catch {
       throw StorageError(error, at: path)
     }
-    throw .unusable(path: path, reason: "other users can read this key; run: chmod 600 \(path)")
+    throw .unusable(
+      path: path, reason: "other users can read this key; run: chmod 600 \(path.shellWord)")
   }
 
   /// `nil`: the file is missing or holds something else.

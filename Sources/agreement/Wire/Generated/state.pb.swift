@@ -487,7 +487,7 @@ nonisolated struct ProtoJoinToken: Sendable {
 
   var seeds: [String] = []
 
-  /// Ed25519 seed of the token's key; empty: the peer's key is admitted by name
+  /// Ed25519 seed of the token's key, or of the peer's if grant is own:<cluster>; empty: the peer's key is admitted by name
   var privateKey: Data = Data()
 
   /// ID of the changeset that grants enrol:<cluster>, or own:<cluster>

@@ -12,6 +12,8 @@ public struct JoinToken: Sendable {
     case sponsored
     /// Of release 0.1.0: its key enrols peers itself.
     case bearer
+    /// For the first peer of a ClusterSet that is made without any peer: its key is that peer's, and its grant admits it.
+    case founding
   }
 
   public var genesis: Genesis
@@ -30,6 +32,7 @@ public struct JoinToken: Sendable {
 
   public var kind: Kind {
     if privateKey.isEmpty { return .invitation }
+    if case .own? = chain.last?.grant?.capabilities.first { return .founding }
     return chain.last?.grant?.joinKey == nil ? .bearer : .sponsored
   }
 

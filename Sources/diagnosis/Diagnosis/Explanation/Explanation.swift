@@ -83,7 +83,7 @@ public struct Explanation: Hashable, Sendable {
       fix: "See: starling describe slice \(name)")
     check(
       slice.membership.holds, "this cluster takes part", slice.membership.detail,
-      fix: "starling slice join \(name) \(local.cluster) --namespace NAMESPACE")
+      fix: Self.joining(name, local.cluster))
     if let problem = local.gatewayProblem {
       add(.failed, "the gateway runs", problem, fix: "Correct this and restart starlingd.")
     }
@@ -174,5 +174,15 @@ public struct Explanation: Hashable, Sendable {
         "Check that gateway \(tunnel.replica) of \(tunnel.cluster) runs, and allow UDP to \(addresses.list)."
       }
     return "\(check) `starling doctor` examines both sides."
+  }
+}
+
+extension Explanation {
+  /// Returns the advice for a cluster that is not in a slice.
+  ///
+  /// - Parameter slice: `nil` if there is none.
+  static func joining(_ slice: String?, _ cluster: String) -> String {
+    "With an admin's key, run: starling slice "
+      + (slice.map { "join \($0) \(cluster) --namespace '*'" } ?? "create default")
   }
 }

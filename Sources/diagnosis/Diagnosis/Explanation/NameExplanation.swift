@@ -65,8 +65,8 @@ extension Explanation {
     if !slices.isEmpty || local.isConfirmed {
       check(
         !slices.isEmpty, "this cluster takes part in a slice",
-        slices.map(\.name).joined(separator: ", "),
-        fix: "starling slice join SLICE \(local.cluster) --namespace NAMESPACE")
+        slices.isEmpty ? "it is in none" : slices.map(\.name).joined(separator: ", "),
+        fix: Self.joining(local.view.slices.keys.min(), local.cluster))
     } else {
       add(.failed, "this cluster takes part in a slice", "in none that this peer knows so far")
     }

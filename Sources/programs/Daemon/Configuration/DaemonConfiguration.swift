@@ -101,6 +101,8 @@ public struct DaemonConfiguration: Hashable, Sendable {
   public var logLevel: String
   public var logFormat: StandardErrorLog.Format
   public var platform: Platform
+  /// True if the platform follows from `standalone.*` options.
+  public private(set) var isPlatformImplied = false
   public var standalone: Standalone
   public var kubernetes: Kubernetes
   public var gateway: Gateway
@@ -130,6 +132,7 @@ public struct DaemonConfiguration: Hashable, Sendable {
     {
       settings["platform"] = cause
       settings["platform"]?.value = "standalone"
+      isPlatformImplied = true
     }
     let read = Reader(settings: settings)
     dataDir = read.text("dataDir") ?? ""

@@ -10,11 +10,15 @@ public final class DNSCounters: Sendable {
     answers.withLock { $0[label, default: 0] += 1 }
   }
 
+  func forwarded() {
+    answers.withLock { $0["forwarded", default: 0] += 1 }
+  }
+
   func failed() {
     answers.withLock { $0["notSent", default: 0] += 1 }
   }
 
-  /// Counts keyed by outcome: a response code's name, `silence`, `notSent`.
+  /// Counts keyed by outcome: a response code's name, `silence`, `forwarded`, `notSent`.
   public var byOutcome: [String: UInt64] {
     answers.withLock { $0 }
   }

@@ -18,12 +18,11 @@ final class DNSDatagramHandler: ChannelInboundHandler {
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     let envelope = unwrapInboundIn(data)
-    guard
-      let reply = answer(
-        envelope.data, from: envelope.remoteAddress, at: context.localAddress, over: .udp,
-        state: state, counters: counters,
-        allocator: context.channel.allocator)
-    else { return }
+    let (channel, client) = (context.channel, envelope.remoteAddress)
+    let outcome = answer(
+      envelope.data, from: client, on: channel, over: .udp, state: state, counters: counters
+    ) { channel.writeAndFlush(AddressedEnvelope(remoteAddress: client, data: $0), promise: nil) }
+    guard case .now(let reply)? = outcome else { return }
     context.write(
       wrapOutboundOut(AddressedEnvelope(remoteAddress: envelope.remoteAddress, data: reply)),
       promise: nil)
@@ -104,21 +103,26 @@ final class DNSStreamHandler: ChannelDuplexHandler {
       guard length <= Self.longestQuery else { return context.close(promise: nil) }
       guard pending.readableBytes >= 2 + Int(length) else { break }
       pending.moveReaderIndex(forwardBy: 2)
+      let channel = context.channel
       guard let query = pending.readSlice(length: Int(length)),
-        let reply = answer(
-          query, from: remote, at: context.localAddress, over: .tcp, state: state,
-          counters: counters,
-          allocator: context.channel.allocator)
+        let outcome = answer(
+          query, from: remote, on: channel, over: .tcp, state: state, counters: counters,
+          later: { channel.writeAndFlush(Self.framed($0), promise: nil) })
       else { return context.close(promise: nil) }
       awaitQuery(context, else: nil)
       client.setBusy(false)
-      var framed = context.channel.allocator.buffer(capacity: reply.readableBytes + 2)
-      framed.writeInteger(UInt16(clamping: reply.readableBytes))
-      framed.writeImmutableBuffer(reply)
-      context.write(wrapOutboundOut(framed), promise: nil)
+      guard case .now(let reply) = outcome else { continue }
+      context.write(wrapOutboundOut(Self.framed(reply)), promise: nil)
     }
     pending.discardReadBytes()
     context.flush()
+  }
+
+  private static func framed(_ reply: ByteBuffer) -> ByteBuffer {
+    var framed = ByteBufferAllocator().buffer(capacity: reply.readableBytes + 2)
+    framed.writeInteger(UInt16(clamping: reply.readableBytes))
+    framed.writeImmutableBuffer(reply)
+    return framed
   }
 
   func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -126,27 +130,43 @@ final class DNSStreamHandler: ChannelDuplexHandler {
   }
 }
 
-/// `nil` if the message gets no answer at all.
+private enum Answer {
+  case now(ByteBuffer)
+  case later
+}
+
+/// Returns `nil` if the message gets no answer at all.
+///
+/// - Parameter later: sends the answer to a query that was forwarded.
 private func answer(
-  _ query: ByteBuffer, from source: SocketAddress, at local: SocketAddress?,
+  _ query: ByteBuffer, from source: SocketAddress, on channel: any Channel,
   over transport: Naming.Resolver.Transport, state: DNSServer.State, counters: DNSCounters,
-  allocator: ByteBufferAllocator
-) -> ByteBuffer? {
+  later: @escaping @Sendable (ByteBuffer) -> Void
+) -> Answer? {
   guard let resolver = state.resolver, let address = source.base else { return nil }
-  let local = local.flatMap { IPEndpoint($0)?.address }
+  let local = channel.localAddress.flatMap { IPEndpoint($0) }
   let capacity = transport == .udp ? 4096 : 65_535
-  var reply = allocator.buffer(capacity: capacity)
+  var reply = channel.allocator.buffer(capacity: capacity)
   var outcome: Naming.Resolver.Outcome?
   query.withUnsafeReadableBytes { input in
     _ = reply.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { output in
-      let result = resolver.answer(input, from: address, at: local, over: transport, into: output)
+      let result = resolver.answer(
+        input, from: address, at: local?.address, over: transport, into: output)
       outcome = result
       return result.length
     }
   }
   guard let outcome else { return nil }
+  if outcome.code == .refused, let local, let forwarder = state.forwarder,
+    forwarder.forward(
+      query, from: address, at: local, over: transport, on: channel.eventLoop,
+      done: { [reply] in later($0 ?? reply) })
+  {
+    counters.forwarded()
+    return .later
+  }
   counters.answered(outcome)
-  return outcome.length > 0 ? reply : nil
+  return outcome.length > 0 ? .now(reply) : nil
 }
 
 extension SocketAddress {

@@ -27,6 +27,8 @@ public final class DNSServer: Sendable {
 
   final class State {
     var resolver: Naming.Resolver?
+    /// `nil` unless the server is a host's.
+    var forwarder: DNSForwarder?
     var channels: [any Channel] = []
     /// Listened at for datagrams, where all addresses of the host are asked for.
     var each: Set<IPEndpoint> = []
@@ -226,6 +228,14 @@ public final class DNSServer: Sendable {
     }
     let channel = try await bootstrap.bind(to: address).get()
     try await loop.submit { bound.value.channels.append(channel) }.get()
+  }
+
+  /// Forwards the other names of the host's own programs from now on.
+  ///
+  /// - Parameter addresses: those at which this server listens.
+  func forwardOtherNames(besides addresses: [IPEndpoint]) {
+    let (bound, forwarder) = (state, DNSForwarder(own: addresses))
+    loop.execute { bound.value.forwarder = forwarder }
   }
 
   /// Answers from this table from now on.

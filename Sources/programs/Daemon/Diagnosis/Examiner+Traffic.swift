@@ -65,10 +65,17 @@ extension Examiner {
   }
 
   /// Resolves a service's name and connects to it from the peer's host.
-  func probe(_ name: String) async -> [ProbeResult] {
+  ///
+  /// - Parameter wanted: one of the service's ports; `nil` for the first.
+  func probe(_ name: String, port wanted: UInt16?) async -> [ProbeResult] {
     guard platform?.hostSlices != nil, let found = ResolvedService(name, in: await condition())
     else { return [] }
-    let (port, isUDP) = (found.port?.port ?? 0, found.port?.transport == .udp)
+    let named = found.service.ports.filter { $0.port == wanted }
+    guard wanted == nil || !named.isEmpty else {
+      return [ProbeResult("tcp", .skipped, "the peer tests only the ports of the service")]
+    }
+    let chosen = named.first { $0.transport == .tcp } ?? named.first ?? found.port
+    let (port, isUDP) = (chosen?.port ?? 0, chosen?.transport == .udp)
     let rules = found.slice.access.rules(
       from: cluster, to: found.service.service, ports: found.service.ports)
     let own = platform?.hostSlices?.first { $0.slice == found.slice.name }?.hostNamespace

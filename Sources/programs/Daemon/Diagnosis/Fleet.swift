@@ -47,7 +47,7 @@ final class Fleet: Sendable {
     case .access: return await access()
     case .flows(let slice, let cluster, let cursor, let filter):
       return try await flows(of: slice, from: cluster, after: cursor, FlowFilter(filter))
-    case .probe(let name): return await examiner.probe(name)
+    case .probe(let name, let port): return await examiner.probe(name, port: port)
     case .overview(let revision): return await examiner.overview(unless: revision)
     }
   }
@@ -257,9 +257,8 @@ final class Fleet: Sendable {
           ProbeResult("peer", .failed, "the peer did not answer").between(examiner.cluster, cluster)
         ]
     }
-    return await results
-      + broken.filter { new in !results.contains { $0.from == new.from && $0.detail == new.detail }
-      }
+    // A firewall fails both `forwarding` and `export`: scripts read either.
+    return await results + broken
   }
 
   /// Returns `doctor`'s findings about exported ports, which probes between gateways do not pass.

@@ -7,22 +7,29 @@ internal import Wire
 
 extension PeerIdentity {
   /// Makes this directory's peer one of the token's cluster, durably. The peer still has to be admitted,
-  /// except with a token of release 0.1.0.
+  /// except with a founding token or one of release 0.1.0.
   ///
   /// - Parameter spares: for the cluster's other peers. If it is empty, earlier ones of this ClusterSet stay.
   static func accept(
     _ token: JoinToken, spares: [JoinToken] = [], in store: ChangesetStore, now: Now
   ) async throws -> PeerIdentity {
     let identity = try make(genesis: token.genesis, cluster: token.cluster, in: store)
+    guard token.kind != .founding || token.chain.last?.grant?.subject == identity.key.publicKey
+    else {
+      throw APIProblem.badRequest(
+        "The token holds the key of a first peer, and this peer has another key.",
+        fix: "Start a new peer with it, in the option joinToken or joinTokenFile.")
+    }
+    let admits = [.bearer, .founding].contains(token.kind)
     var changesets = token.chain
     if token.kind == .bearer { changesets.append(try enrolment(of: identity, by: token, now: now)) }
     try verify(changesets, of: token, now: now)
     var changes = StoreChanges()
-    if token.kind == .bearer { changes.put = changesets.map { StoredChangeset($0, now: now) } }
+    if admits { changes.put = changesets.map { StoredChangeset($0, now: now) } }
     changes.meta = [
       (genesisKey, token.genesis.bytes), (clusterKey, Array(token.cluster.utf8)),
       ("seeds", Array(token.seeds.joined(separator: "\n").utf8)),
-      (StoreMeta.joinToken, token.kind == .bearer ? nil : Array(token.text.utf8)),
+      (StoreMeta.joinToken, admits ? nil : Array(token.text.utf8)),
     ]
     if let before = try store.value(genesisKey), before != token.genesis.bytes {
       changes.meta += [(StoreMeta.missing, nil), (StoreMeta.spareTokens, nil)]

@@ -1,9 +1,12 @@
-internal import Base
+public import Base
 internal import Glibc
 internal import Host
+internal import Identity
 internal import Logging
 internal import POSIX
 internal import PeerIO
+internal import Replication
+internal import Wire
 
 /// `starlingd --remove`.
 public enum HostRemoval {
@@ -43,5 +46,38 @@ public enum HostRemoval {
       + ranges.sorted().map { "deleted the route and the routing rule for \($0)" }
       + tables.map { "deleted the nftables table \($0)" }
     return lines.isEmpty ? "nothing to take back" : lines.joined(separator: "\n")
+  }
+
+  /// Returns who the peer of a data directory is; `nil` if it has joined nothing.
+  public static func identity(_ configuration: DaemonConfiguration) -> (
+    cluster: String, clusterSet: Base.Digest, hasOthers: Bool
+  )? {
+    guard let bundle = try? IdentityFile.read(in: configuration.dataDir),
+      let genesis = try? GenesisCodec.decode(bundle.genesis, crypto: .sodium)
+    else { return nil }
+    return (bundle.cluster, genesis.id, bundle.hasOthers)
+  }
+
+  /// Returns the paths of the peer's own files. The directory can hold others, such as an admin's keys.
+  public static func dataFiles(_ configuration: DaemonConfiguration) -> [String] {
+    let others = ["host.json", "primaries.json", "swept.json", "api.sock"]
+    let names = ((try? Files.names(in: configuration.dataDir)) ?? []).filter { name in
+      DataFiles.isOwn(name) || others.contains(where: name.hasPrefix)
+    }
+    return names.map { "\(configuration.dataDir)/\($0)" }
+  }
+
+  /// Deletes the files of a stopped peer, and its directory if that is empty then.
+  public static func deleteData(_ configuration: DaemonConfiguration) throws {
+    for file in dataFiles(configuration) { try Files.remove(file) }
+    // With `DynamicUser=`, systemd makes the directory a link into /var/lib/private (systemd.exec(5)).
+    guard let target = realpath(configuration.dataDir, nil) else { return }
+    defer { free(target) }
+    if rmdir(target) == 0 { unlink(configuration.dataDir) }
+  }
+
+  /// Renames a file so that no earlier copy is lost, and returns its new path.
+  public static func setAside(_ path: String) throws -> String? {
+    try DataFiles.setAside(path, as: "saved")
   }
 }

@@ -103,6 +103,7 @@ final class StandalonePlatform: Platform {
       return state.withLock { $0.isStopped = true }
     }
     followCommandsAndNames()
+    dns.forwardOtherNames(besides: configuration.standalone.dnsListen)
     try await dns.start(configuration.standalone.dnsListen, zones: engine.identity.genesis.zones)
     engine.publish(networks: HostNetworks.networks())
     gateways.open { [passes] in passes.wake(for: $0) }

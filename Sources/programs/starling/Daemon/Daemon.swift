@@ -36,6 +36,7 @@ struct Daemon {
     warnAboutClock()
     try DataDirectory.prepare(configuration.dataDir)
     try await IdentityVault.restore(configuration, logger: logger)
+    try await FoundingKey.install(configuration, logger: logger)
 
     let group = MultiThreadedEventLoopGroup.singleton
     let registry = MetricsRegistry()

@@ -31,7 +31,7 @@ struct Starlingd: AsyncParsableCommand {
   @OptionGroup(title: "Configuration") var options: DaemonOptions
 
   mutating func run() async throws {
-    let (configuration, warnings) = try loadConfiguration()
+    var (configuration, warnings) = try loadConfiguration()
     if checkConfig {
       for warning in warnings { Self.complain("warning: \(warning)") }
       print(configuration.yaml, terminator: "")
@@ -39,6 +39,11 @@ struct Starlingd: AsyncParsableCommand {
     }
     let logger = StandardErrorLog.logger(
       "starlingd", level: configuration.logLevel, format: configuration.logFormat)
+    if !remove, let obstacle = configuration.obstacleOfImpliedPlatform {
+      configuration.platform = .none
+      warnings.append(
+        "\(obstacle), so the peer ignores standalone.* and runs with `platform: none`")
+    }
     for warning in warnings { logger.warning("\(warning)") }
     do {
       if remove { return print(try await HostRemoval.run(configuration)) }

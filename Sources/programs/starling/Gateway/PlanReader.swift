@@ -1,3 +1,4 @@
+import Base
 import Host
 internal import POSIX
 internal import Tunnel
@@ -28,7 +29,7 @@ enum PlanReader {
     guard content.isRegular else { throw GatewayError.refused("\(path): not a regular file") }
     guard !content.isExposed else {
       throw GatewayError.refused(
-        "\(path): other users can read or write this file, which contains private keys; run: chmod 600 \(path)"
+        "\(path): other users can read or write this file, which contains private keys; run: chmod 600 \(path.shellWord)"
       )
     }
     return content.bytes
