@@ -356,7 +356,7 @@ let package = Package(
       "Everyday",
       [
         "Admin", "API", "Base", "Diagnosis", "DiagnosisIO", "Host", "Installer", "InstallerIO",
-        "Kubernetes", "Operator", "Planning", "POSIX", "Replication", "Slices", "Sockets",
+        "Kubernetes", "Operator", "Planning", "POSIX", "Replication", "Slices", "Sockets", "Wire",
       ], []),
 
     // The commands that examine a running ClusterSet, and the dashboard.

@@ -86,7 +86,8 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
     before, older_peers = objects(), len(Workloads(eu).pods(PEERS))
     # Releases with a second peer install the plugin only for overlay pod.
     assert has_plugin() == (older_peers == 1)
-    assert f"starling upgrade --context {bare[0]}" in advice.starling("install", *both, status=1)
+    assert "the plan is to" in advice.starling("install", *both, "--plan")
+    assert objects() == before
 
     diverted = [filter_and_divert(old, bare)] if older_peers == 2 else []
 
@@ -116,7 +117,8 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
             # The rollback keeps this Secret, because it holds the only copy of the cluster's signing key.
             assert objects() == before | {"secret/starling-signer"}
     eventually(lambda: not has_plugin(), 60, "the plugin is gone, since no slice has overlay pod", 1)
-    assert installed.starling("upgrade", "--context", bare[1]) == 0
+    # Scripts of release 0.2.0 upgrade by a second install.
+    assert f"{bare[1]}: runs " in advice.starling("install", *both, "--registry", registry)
     installed.deploy(bare)
     advice.starling("slice", "grow", "default", "us", "--yes", "--wait")
     if is_early:

@@ -65,6 +65,16 @@ package struct ClusterExport: Sendable {
         fix: "Nothing was changed. `kubectl expose` creates the Service of a Deployment.")
     }
     let slices = Set(steps.map(\.slice)).sorted()
+    if session.options.preview != nil {
+      let actions = steps.flatMap { step in
+        let isLabelled = step.namespace.labels[SliceLabel.key] == step.slice
+        let label = "label namespace \(service.namespace) for slice \(step.slice)"
+        return ((isLabelled ? [] : [label]) + (step.hasService ? ["export \(service)"] : []))
+          .map { "\($0) in \(step.site.title)" }
+      }
+      if writers.answer == nil { try session.preview(actions) { [] } }
+      for action in actions { session.note("it would \(action)") }
+    }
     for slice in slices { try await writers.ask(in: slice, volumes: volumes) }
     var exporters: Set<String> = []
     if case .primary = writers.answer {
@@ -86,6 +96,7 @@ package struct ClusterExport: Sendable {
       if step.hasService {
         try await waitUntilReady(step.site)
         await adviseOnFrontDoor(step.site)
+        await warnOfConflict(step.site)
       } else {
         await warnOfStrayExport(step.site)
       }
@@ -103,6 +114,14 @@ package struct ClusterExport: Sendable {
 
   /// Deletes the ServiceExport. The namespace keeps its label, which other services need.
   package func takeBack(ignoresAbsent: Bool) async throws {
+    if session.options.preview != nil {
+      var actions: [String] = []
+      for site in try ContextCluster.all(contexts, session)
+      where try await site.client.get(try await site.client.exports(), key) != nil {
+        actions.append("stop exporting \(service) in \(site.title)")
+      }
+      try session.preview(actions) { [] }
+    }
     var wasExported = false
     for site in try ContextCluster.all(contexts, session) {
       let isDeleted = try await site.client.delete(try await site.client.exports(), key)
@@ -168,12 +187,23 @@ package struct ClusterExport: Sendable {
     session.note("note: \(advice)")
   }
 
+  /// The peer compares the exporters' ports and types.
+  private func warnOfConflict(_ site: ContextCluster) async {
+    guard let type = try? await site.client.exports(),
+      let status = try? await site.client.get(type, key)?.status
+    else { return }
+    for found in K8s.StatusCondition.all(in: status) where found.type == "Conflict" && found.isTrue
+    {
+      session.note("warning: \(site.title): the exports of \(service) differ: \(found.message)")
+    }
+  }
+
   /// The ServiceExport stays, because its Service may follow, as in a restore.
   private func warnOfStrayExport(_ site: ContextCluster) async {
     guard let type = try? await site.client.exports(),
       (try? await site.client.get(type, key)) != nil
     else { return }
-    let flag = site.client.context.isEmpty ? "" : " --context \(site.client.context)"
+    let flag = site.client.context.isEmpty ? "" : " --context \(site.client.context.shellWord)"
     session.note(
       "warning: \(site.title): the ServiceExport \(service) has no Service, and keeps a stand-in from having that name. To delete it: starling unexport \(service)\(flag)"
     )
@@ -192,6 +222,6 @@ package struct ClusterExport: Sendable {
     guard isReady == nil else { return }
     throw AdminError(
       .timedOut, "\(site.title): the ServiceExport \(service) is not ready: \(reason)",
-      fix: "starling explain \(service) --context \(site.client.context)")
+      fix: "starling explain \(service) --context \(site.client.context.shellWord)")
   }
 }

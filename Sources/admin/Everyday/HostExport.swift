@@ -18,6 +18,8 @@ package struct HostExport: Sendable {
   package var within: [IPPrefix] = []
   /// The path of an HTTP check.
   package var check: String?
+  /// True to export although other clusters serve the name on other ports.
+  package var isForced = false
   private let session: AdminSession
 
   /// The peer has to resolve a name, load its rules and publish the export in this time.
@@ -45,6 +47,20 @@ package struct HostExport: Sendable {
     try await session.withPeer { client in
       _ = try await client.host()
       let name = try await SliceChoice.slice(of: service.namespace, wanted: slice, client)
+      let services = try await client.get("/v1/services", as: [APIService].self)
+      let review = ExportReview(service, ports: ports, in: name, among: services)
+      let slices = try await client.get("/v1/slices", as: [APISlice].self)
+      try review.checkLimit(slices.first { $0.name == name }?.spec)
+      if !isForced { try review.checkPorts() }
+      // With a peer in another network namespace, this process sees other servers.
+      let seesServers = if_nametoindex(GatewayDevice.deviceName(of: name)) != 0
+      if seesServers { try await checkLoopback() }
+      let closed = review.closedPorts(commanded: try await client.host().commanded)
+      if writers.answer == nil || session.options.preview == nil {
+        try session.preview(steps(in: name, closing: closed)) { [] }
+      } else {
+        for step in steps(in: name, closing: closed) { session.note("it would \(step)") }
+      }
       if writers.answer != nil {
         let own = try await client.get("/v1/status", as: APIStatus.self).cluster
         try await writers.sign(in: name, exporters: Set([own].compactMap { $0 }))
@@ -58,15 +74,32 @@ package struct HostExport: Sendable {
       session.print(
         "exported \(service) into slice \(name); clients call \(found?.names.first ?? service.clustersetName)\n"
       )
-      // With a peer in another network namespace, this process sees other servers.
-      if if_nametoindex(GatewayDevice.deviceName(of: name)) != 0 { await warnOfClosedPorts() }
+      for port in closed {
+        session.note("warning: port \(port) is no longer exported; give --port for each port")
+      }
+      if let warning = review.portWarning { session.note("warning: \(warning)") }
+      if addresses.contains(where: Self.isWildcard) {
+        session.note("a wildcard address is exported as 127.0.0.1")
+      }
+      if seesServers { await warnOfClosedPorts() }
       try await writers.finish(in: name)
     }
+  }
+
+  private func steps(in slice: String, closing closed: [String]) -> [String] {
+    let list = ports.map { "\($0.port):\($0.targetPort)/\($0.transport.rawValue.lowercased())" }
+    let places = "\(list.joined(separator: ", ")) of \(targets.joined(separator: ", "))"
+    return ["export \(places) as \(service) into slice \(slice)"]
+      + closed.map { "close port \($0)" }
   }
 
   /// Returns when the peer has withdrawn the export.
   package func takeBack(ignoresAbsent: Bool) async throws {
     try await session.withPeer { client in
+      if session.options.preview != nil {
+        let isKnown = try await !entries(client).isEmpty
+        try session.preview(isKnown ? ["stop exporting \(service)"] : []) { [] }
+      }
       var wasExported = true
       do {
         try await client.change(host: APIHostChange(unexport: "\(service)"))
@@ -82,11 +115,7 @@ package struct HostExport: Sendable {
 
   /// Prints what `takeBack` removes.
   package func printPresent() async throws {
-    let entries = try await session.withPeer {
-      try await $0.host().commanded["services"]?.list ?? []
-    }.filter {
-      $0["namespace"]?.string == service.namespace && $0["name"]?.string == service.name
-    }
+    let entries = try await session.withPeer { try await self.entries($0) }
     guard !entries.isEmpty else {
       throw AdminError(
         .failed, "no command has exported \(service) here", fix: "See `starling get host`.")
@@ -94,10 +123,39 @@ package struct HostExport: Sendable {
     session.print("\(lines: JSON(["services": .list(entries)] as Value).yaml)")
   }
 
+  private func entries(_ client: PeerClient) async throws -> [Value] {
+    ExportReview.entries(of: service, in: try await client.host().commanded)
+  }
+
+  /// A server that listens on all addresses, as `ss -l` shows it, also listens on loopback.
+  private static func isWildcard(_ text: String) -> Bool {
+    ["*", "[::]"].contains(text) || IPAddress(text)?.value == 0
+  }
+
+  private var targets: [String] {
+    var seen: Set<String> = []
+    return (addresses.isEmpty ? ["localhost"] : addresses)
+      .map { $0 == "localhost" || Self.isWildcard($0) ? "127.0.0.1" : $0 }
+      .filter { seen.insert($0).inserted }
+  }
+
+  /// Node.js and others take `localhost` for ::1, to which Linux forwards no packet (RFC 4291 section 2.5.3).
+  private func checkLoopback() async throws {
+    guard targets.contains("127.0.0.1") else { return }
+    for port in ports.filter({ $0.transport == .tcp }).prefix(4).map(\.targetPort) {
+      guard await !Prober().accepts(at: IPEndpoint(IPAddress(v4: 0x7f00_0001), port: port)),
+        await Prober().accepts(at: IPEndpoint(IPAddress(v6: 1), port: port))
+      else { continue }
+      throw AdminError(
+        .failed,
+        "the server answers at [::1]:\(port) but not at 127.0.0.1, and other clusters cannot reach ::1; nothing was changed",
+        fix: "Let the server listen on 127.0.0.1.")
+    }
+  }
+
   /// The server may start later, so this is only a warning.
   private func warnOfClosedPorts() async {
-    let targets =
-      addresses.isEmpty ? [IPAddress(v4: 0x7f00_0001)] : addresses.compactMap { IPAddress($0) }
+    let targets = targets.compactMap { IPAddress($0) }
     for port in ports.filter({ $0.transport == .tcp }).prefix(4) {
       guard let target = targets.first.map({ IPEndpoint($0, port: port.targetPort) }),
         await !Prober().accepts(at: target)
@@ -109,7 +167,7 @@ package struct HostExport: Sendable {
 
   /// A mistyped name must not replace an export that works. The peer asks the same resolver.
   private func checkNames() throws(AdminError) {
-    for name in addresses where name != "localhost" && IPAddress(name) == nil {
+    for name in targets where IPAddress(name) == nil {
       let found = AddressResolver.addresses(of: name, limit: 64)
       guard !found.addresses.contains(where: within.hold) else { continue }
       let reason =
@@ -146,8 +204,9 @@ package struct HostExport: Sendable {
           "On a host, use --port 8080. For a Service of Kubernetes, name its cluster with --context."
       )
     }
-    let targets =
-      addresses.isEmpty ? ["127.0.0.1"] : addresses.map { $0 == "localhost" ? "127.0.0.1" : $0 }
+    guard !targets.contains(where: { $0 == "[::1]" || IPAddress($0) == IPAddress(v6: 1) }) else {
+      throw .usage("other clusters cannot reach ::1", fix: "Let the server listen on 127.0.0.1.")
+    }
     let names = targets.filter { IPAddress($0) == nil }
     guard names.isEmpty == within.isEmpty else {
       throw .usage(
@@ -157,9 +216,6 @@ package struct HostExport: Sendable {
         fix:
           "A name needs the prefixes of its addresses: --address db.example.org --within 10.20.0.0/16"
       )
-    }
-    guard !targets.contains("::1") else {
-      throw .usage("other clusters cannot reach ::1", fix: "Let the server listen on 127.0.0.1.")
     }
     let ranges = Value.list(within.map { .string("\($0)") })
     let endpoints: [Value] = targets.map {

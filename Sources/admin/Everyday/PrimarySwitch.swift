@@ -44,6 +44,17 @@ package struct PrimarySwitch: Sendable {
         "\(cut.joined(separator: ", ")) does not answer, so it cannot confirm that it has closed \(service); nothing was sent",
         fix: "Let it return first. --force goes on without it, and can lose writes.")
     }
+    if case .plan = session.options.preview {
+      let close = state.awaited.map { "close \(service) in \($0), and reset its connections" }
+      try session.preview(close + (pauses ? [] : ["open \(service) in \(target)"])) { [] }
+    }
+    if session.options.preview == .manifest {
+      try await session.change(request) { snapshot throws(AdminError) in
+        var manifest = try SliceWork.manifest(slice.name, snapshot)
+        manifest.traffic.set(SlicePrimary(service, in: target, isPaused: pauses))
+        return try SliceWork.plan(manifest, snapshot)
+      }
+    }
     let risk = isForced ? " If the old primary does not confirm, writes can be lost." : ""
     try session.confirm(
       "Make \(target) the primary of \(service), and reset its connections?\(risk)",

@@ -1,5 +1,6 @@
 internal import API
 internal import Admin
+internal import Base
 internal import Slices
 
 /// Finds the slice that a namespace of the asked peer's cluster belongs to.
@@ -15,7 +16,7 @@ enum SliceChoice {
       throw AdminError(
         .failed, "the peer has not joined a ClusterSet: its phase is \(status.phase)",
         fix:
-          "See `starling status`. The first peer needs `starling admit`, and the others `starling join`."
+          "Run `starling up` on the first host, and `starling up INVITATION` on the others."
       )
     }
     let (cluster, slices) = (
@@ -40,12 +41,14 @@ enum SliceChoice {
         fix: "Leave out --slice.")
     }
     guard let slice = slices.first(where: { $0.name == wanted ?? $0.name }) else {
-      throw AdminError(.failed, "no slice exists", fix: "starling slice create NAME")
+      throw AdminError(
+        .failed, "no slice exists", fix: "With an admin's key, run: starling slice create default")
     }
-    let flags = ((listed(in: slice) ?? []) + [namespace]).map { " --namespace \($0)" }
+    let flags = ((listed(in: slice) ?? []) + [namespace]).map { " --namespace \($0.shellWord)" }
     throw AdminError(
       .failed,
       "namespace \(namespace) of \(cluster) is not part of \(wanted.map { "slice \($0)" } ?? "a slice")",
-      fix: "starling slice join \(slice.name) \(cluster)\(flags.joined())")
+      fix: "With an admin's key, run: starling slice join \(slice.name) \(cluster)\(flags.joined())"
+    )
   }
 }

@@ -58,8 +58,11 @@ package struct SliceCreation: Sendable {
     }
     var labelCommands: [String] = []
     for (site, namespace) in labelled where namespace.labels[SliceLabel.key] != name {
-      let flag = site.client.context.isEmpty ? "" : " --context \(site.client.context)"
+      let flag = site.client.context.isEmpty ? "" : " --context \(site.client.context.shellWord)"
       labelCommands.append(NamespaceLabels.command(namespace.name, in: name) + flag)
+    }
+    for command in labelCommands where session.options.preview != nil {
+      session.note("it would also run: \(command)")
     }
     var late: AdminError?
     do {

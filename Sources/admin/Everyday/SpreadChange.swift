@@ -43,6 +43,9 @@ package struct SpreadChange: Sendable {
     }
     let slice = try await changedSlice().slice
     let total = slice.spreads.first { $0.deployment == deployment }?.replicas ?? 0
+    for context in contexts where session.options.preview != nil {
+      session.note("it would also let the peer of \(context) scale \(deployment)")
+    }
     try await session.change(
       request,
       prepare: { [consents] in

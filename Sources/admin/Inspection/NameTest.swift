@@ -39,8 +39,12 @@ package struct NameTest {
     var (steps, proof): ([APIExplainStep], String?) = (known.steps, nil)
     guard query.name != nil else { return known }
     if var target = known.target, known.verdict != .failed {
-      target.port = query.port ?? target.port
-      proof = try await test(target, &steps, client)
+      if let step = try await choosePort(&target, client) {
+        steps.append(step)
+      } else {
+        proof = try await test(
+          target, isUsualPort: target.port == known.target?.port, &steps, client)
+      }
       if origin == nil, let namespace = target.hostNamespace {
         steps.append(Self.step(forHostIn: namespace, of: target.slice, hasReached: proof != nil))
       }
@@ -49,6 +53,27 @@ package struct NameTest {
       steps += await causes(known.target, client)
     }
     return APIExplanation(subject: known.subject, steps: steps, proof: proof)
+  }
+
+  /// Takes the port that the user has named, and returns the failed step if the service lacks it.
+  private func choosePort(_ target: inout APIExplanation.Target, _ client: PeerClient) async throws
+    -> APIExplainStep?
+  {
+    guard let port = query.port, port != target.port else { return nil }
+    let ports =
+      try await client.get("/v1/services", as: [APIService].self).first { [target] in
+        $0.slice == target.slice && "\($0.namespace)/\($0.name)" == target.service
+      }?.ports ?? []
+    let transports = ports.filter { $0.port == Int(port) }.map { $0.transport.uppercased() }
+    (target.port, target.isUDP) = (port, transports.contains("UDP") && !transports.contains("TCP"))
+    // The Pods of a headless Service can have other ports than it lists, and the test shows that.
+    guard transports.isEmpty, !ports.isEmpty, target.sources != nil || origin == nil else {
+      return nil
+    }
+    return APIExplainStep(
+      title: "the service has port \(port)", outcome: .failed,
+      detail: "its ports are \(ports.prefix(16).map { "\($0.port)" }.joined(separator: ", "))",
+      fix: "Call one of those, or export this port too.")
   }
 
   /// A host without a namespace can call what is open to all, so the lack is only a note while a request passes.
@@ -60,7 +85,7 @@ package struct NameTest {
       return APIExplainStep(title: title, outcome: .ok, detail: namespace)
     }
     let lack = "they have none in slice \(slice), so no access rule for a namespace admits them"
-    let cure = "starling setup --namespace NAME"
+    let cure = "starling up --namespace NAME"
     return hasReached
       ? APIExplainStep(
         title: title, outcome: .ok, detail: "note: \(lack); `\(cure)` gives them one")
@@ -69,8 +94,10 @@ package struct NameTest {
 
   /// Sends packets from the best place available, and returns what came back.
   private func test(
-    _ target: APIExplanation.Target, _ steps: inout [APIExplainStep], _ client: PeerClient
+    _ target: APIExplanation.Target, isUsualPort: Bool, _ steps: inout [APIExplainStep],
+    _ client: PeerClient
   ) async throws -> String? {
+    let port = isUsualPort ? nil : target.port
     func add(_ outcome: APIExplainStep.Outcome, _ title: String, _ detail: String, _ fix: String) {
       steps.append(
         APIExplainStep(
@@ -111,7 +138,7 @@ package struct NameTest {
             .ok, "this host exports to the slice",
             "note: its own resolver does not find the name (\(lookup.detail)), which only clients "
               + "need; see docs/guides/resolvers.md, and test a client with --from", "")
-          (place, results) = ("the peer's host", try await probeFromPeer(client))
+          (place, results) = ("the peer's host", try await probeFromPeer(client, port: port))
         } else {
           (place, results) = (origin ?? "this host", answers)
           cure = SystemResolver.setup.cure
@@ -122,7 +149,7 @@ package struct NameTest {
             .skipped, "packets leave from \(source)", "this host does not have that address",
             "Run the command there.")
         }
-        (place, results) = ("the peer's host", try await probeFromPeer(client))
+        (place, results) = ("the peer's host", try await probeFromPeer(client, port: port))
       }
     } else if let origin {
       (place, results) = (origin, try await request(from: origin, target, &steps))
@@ -159,9 +186,10 @@ package struct NameTest {
     result.check == "dns" || result.check == Prober.systemCheck
   }
 
-  private func probeFromPeer(_ client: PeerClient) async throws -> [ProbeResult] {
-    try await client.get(
-      "/v1/probe?name=\(PeerAddress.percentEncoded(name))", as: [ProbeResult].self)
+  /// - Parameter port: `nil` for the service's first one, the only one that peers before 0.4.0 test.
+  private func probeFromPeer(_ client: PeerClient, port: UInt16?) async throws -> [ProbeResult] {
+    let query = "name=\(PeerAddress.percentEncoded(name))" + (port.map { "&port=\($0)" } ?? "")
+    return try await client.get("/v1/probe?\(query)", as: [ProbeResult].self)
   }
 
   private func request(

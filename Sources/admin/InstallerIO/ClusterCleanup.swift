@@ -107,7 +107,7 @@ struct ClusterCleanup: Sendable {
       throw AdminError(
         .timedOut, "\(context): Pods in \(ClusterSurvey.namespace) do not end",
         fix:
-          "A node may be away: kubectl --context \(context) get nodes. Then run the same command again."
+          "A node may be away: kubectl --context \(context.shellWord) get nodes. Then run the same command again."
       )
     }
   }
@@ -184,7 +184,7 @@ struct ClusterCleanup: Sendable {
       throw AdminError(
         .timedOut, "\(context): \(left) are clean",
         fix:
-          "kubectl --context \(context) -n \(ClusterSurvey.namespace) get pods -o wide says which are not. "
+          "kubectl --context \(context.shellWord) -n \(ClusterSurvey.namespace) get pods -o wide says which are not. "
           + "Then run the same command again.")
     }
     if count > 0 { report("\(left) are clean") }
@@ -315,7 +315,9 @@ struct ClusterCleanup: Sendable {
     let place = id.key.namespace.isEmpty ? "" : " -n \(id.key.namespace)"
     throw AdminError(
       .timedOut, "\(context): the \(id.type.kind) \(id.key) is still being deleted",
-      fix: "kubectl --context \(context)\(place) get \(id.type) \(id.key.name) -o yaml says why.")
+      fix:
+        "kubectl --context \(context.shellWord)\(place) get \(id.type) \(id.key.name) -o yaml says why."
+    )
   }
 
   /// Deletes the peers' files from the volumes that outlive their claims, and returns those volumes.

@@ -71,7 +71,7 @@ extension ClusterClient {
     else {
       throw AdminError(
         .failed, "\(context): it has no namespace kube-system, by which a cluster is known",
-        fix: "Check the context: kubectl --context \(context) get namespaces")
+        fix: "Check the context: kubectl --context \(context.shellWord) get namespaces")
     }
     return uid
   }

@@ -15,8 +15,6 @@ public struct ClusterRepair: Sendable {
     /// The cluster's name in the ClusterSet.
     public var cluster: String?
     public var dropsEdits = false
-    /// Prints the plan, and changes nothing.
-    public var showsPlan = false
     public var isConfirmed = false
 
     public init(context: String? = nil, cluster: String? = nil) {
@@ -41,6 +39,8 @@ public struct ClusterRepair: Sendable {
   private let request: Request
   private let progress: InstallProgress
 
+  private var isPreview: Bool { session.options.preview != nil }
+
   public init(_ session: AdminSession, _ request: Request) {
     (self.session, self.request) = (session, request)
     progress = InstallProgress(session)
@@ -55,14 +55,15 @@ public struct ClusterRepair: Sendable {
     for finding in repair.findings { session.print("\(context): found: \(finding)\n") }
     if repair.needsInstall { return try await reinstall(found) }
     if let problem = repair.plan.problems.first { throw found.client.refusal(problem) }
+    if session.options.preview == .manifest { progress.print(repair.plan.objects, in: context) }
     if repair.findings.isEmpty {
       for effect in repair.plan.effects { session.print("\(context): \(effect)\n") }
     } else {
       progress.show(
         repair.plan, in: context, then: found.addsSecondPeer ? ["start the second peer"] : [])
     }
-    if !request.showsPlan { try await carryOut(found) }
-    let looksAgain = repair.hasFailingAgents && !request.showsPlan
+    if !isPreview { try await carryOut(found) }
+    let looksAgain = repair.hasFailingAgents && !isPreview
     let remaining = looksAgain ? try await examine().repair.remaining : repair.remaining
     guard remaining.isEmpty else {
       let lines = remaining.map { "\(context): \($0.what)\n  \($0.fix)" }
@@ -70,7 +71,7 @@ public struct ClusterRepair: Sendable {
     }
     if repair.findings.isEmpty {
       session.print("\(context): found nothing wrong with its installation\n")
-    } else if !request.showsPlan {
+    } else if !isPreview {
       session.print("\(context): \(session.output(.good, "repaired")) in \(progress.elapsed)\n")
     }
   }
@@ -90,7 +91,7 @@ public struct ClusterRepair: Sendable {
     try await executor.run(plan)
     try await client.editOpenShiftDNS(zones: nil)
     guard found.addsSecondPeer else { return }
-    await second.add(retry: "To add it: starling install --context \(client.context)") {
+    await second.add(retry: "To add it: starling install --context \(client.context.shellWord)") {
       try await second.signer(session, $0, mayPrompt: false)
     }
   }
@@ -109,16 +110,16 @@ public struct ClusterRepair: Sendable {
       throw AdminError(
         .failed, "\(context): it needs an install, and this machine does not know it as a member",
         fix:
-          "With the context file and a key of its ClusterSet: starling install --context \(context)"
+          "With the context file and a key of its ClusterSet: starling install --context \(context.shellWord)"
       )
     }
     var install = InstallRequest(contexts: [context], clusters: [cluster])
     (install.choices.keepsTag, install.slice) = (true, nil)
     install.arguments = ["--context", context]
-    install.mode = .showPlan
+    install.mode = session.options.preview == .manifest ? .showObjects : .showPlan
     var shown = Installation(session, install)
     try await shown.run()
-    guard !request.showsPlan else { return }
+    guard !isPreview else { return }
     try confirm(context)
     install.mode = .install
     var installation = Installation(session, install)

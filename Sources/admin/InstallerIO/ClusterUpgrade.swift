@@ -53,11 +53,10 @@ public struct ClusterUpgrade: Sendable {
     progress = InstallProgress(session)
   }
 
-  /// Checks all clusters, then upgrades them.
+  /// Checks all clusters, then upgrades them, or prints the session's preview.
   ///
-  /// - Parameter showsPlan: prints the plans, and changes nothing.
   /// - Throws: `AdminError`, which says what the failed cluster runs now.
-  public func run(showsPlan: Bool) async throws {
+  public func run() async throws {
     let all = try await contexts.concurrentMap {
       try await examine(ClusterClient($0, try session.clusterAccess($0)))
     }
@@ -74,9 +73,13 @@ public struct ClusterUpgrade: Sendable {
     if case .release(let images) = target, let folder = images.folder {
       _ = try ReleaseFolder(folder)
     }
-    guard !showsPlan else {
+    if let preview = session.options.preview {
       for (cluster, plan) in zip(clusters, plans) {
-        progress.show(plan, in: cluster.client.context)
+        if preview == .manifest {
+          progress.print(plan.objects, in: cluster.client.context)
+        } else {
+          progress.show(plan, in: cluster.client.context)
+        }
       }
       return
     }

@@ -125,7 +125,7 @@ struct InstallCheck: Sendable {
           .timedOut,
           "\(client.context): the namespace \(CheckObjects.namespace) is still being deleted",
           fix:
-            "kubectl --context \(client.context) get namespace \(CheckObjects.namespace) -o yaml says why."
+            "kubectl --context \(client.context.shellWord) get namespace \(CheckObjects.namespace) -o yaml says why."
         )
       }
       try await client.apply(space)

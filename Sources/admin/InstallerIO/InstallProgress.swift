@@ -1,4 +1,5 @@
 internal import Admin
+internal import Base
 internal import Installer
 internal import Kubernetes
 internal import Operator
@@ -21,6 +22,13 @@ struct InstallProgress: Sendable {
   func step(_ text: TerminalText) {
     let time = String(repeating: " ", count: max(0, 7 - elapsed.count)) + elapsed
     session.note("\(session.errors(.faint, time))  \(text)")
+  }
+
+  /// Prints objects as YAML on standard output.
+  func print(_ objects: [InstallObject], in context: String) {
+    for object in objects {
+      Terminal.write("\(lines: "---\n# \(context)\n" + object.object.json.yaml)", to: .output)
+    }
   }
 
   /// Prints a whole plan on standard output.

@@ -32,8 +32,17 @@ public struct Installation: Sendable {
 
   public mutating func run() async throws {
     if let folder = request.choices.images.folder { _ = try ReleaseFolder(folder) }
-    let (sites, found) = try await Preflight(session: session, request: request, progress: progress)
-      .run()
+    let preflight = Preflight(session: session, request: request, progress: progress)
+    var (sites, found) = try await preflight.run(allowsEarlier: true)
+    if case let earlier = sites.filter(\.runsEarlierRelease), !earlier.isEmpty {
+      try await upgrade(earlier)
+      if request.mode == .install {
+        (sites, found) = try await preflight.run(allowsEarlier: false)
+      } else {
+        sites.removeAll(where: \.runsEarlierRelease)
+        if sites.isEmpty { return }
+      }
+    }
     switch request.mode {
     case .showObjects: return try printObjects(sites)
     case .showPlan: return printPlans(sites)
@@ -49,6 +58,23 @@ public struct Installation: Sendable {
     try await remember(joined, member)
     try await check(joined, genesis, member)
     finish(genesis, joined)
+  }
+
+  /// Unlike an install, an upgrade watches the tunnels and can restore the release.
+  private func upgrade(_ sites: [Site]) async throws {
+    let preview: Preview? =
+      switch request.mode {
+      case .install: nil
+      case .showObjects: .manifest
+      case .showPlan: .plan(.table)
+      }
+    let contexts = sites.map(\.client.context)
+    if preview == nil { _ = try session.signingKey() }
+    try await ClusterUpgrade(
+      try session.with { $0.preview = preview }, contexts: contexts,
+      to: .release(request.choices.images), force: request.force,
+      arguments: contexts.flatMap { ["--context", $0] }
+    ).run()
   }
 
   private func admit(
@@ -126,11 +152,7 @@ public struct Installation: Sendable {
   // MARK: - Objects
 
   private func printObjects(_ sites: [Site]) throws {
-    for site in sites {
-      for object in site.plan?.objects ?? [] {
-        session.print("\(lines: "---\n# \(site.client.context)\n" + object.object.json.yaml)")
-      }
-    }
+    for site in sites { progress.print(site.plan?.objects ?? [], in: site.client.context) }
     guard sites.isEmpty else { return }
     for object in try Release.embedded().commonObjects(request.choices) {
       session.print("\(lines: "---\n" + object.object.json.yaml)")

@@ -103,7 +103,8 @@ extension ClusterClient {
   private func timeout(_ what: String, of object: String) -> AdminError {
     AdminError(
       .timedOut, "\(context): \(what)",
-      fix: "kubectl --context \(context) -n \(PeerSet.key.namespace) describe \(object) says more. "
+      fix:
+        "kubectl --context \(context.shellWord) -n \(PeerSet.key.namespace) describe \(object) says more. "
         + "Then run the same command again.")
   }
 

@@ -15,8 +15,9 @@ struct Preflight: Sendable {
 
   /// Returns the clusters with their names, and a peer that knows the state which new ones have to learn.
   ///
+  /// - Parameter allowsEarlier: true if the caller upgrades the clusters that run an earlier release.
   /// - Throws: `AdminError` with the problems of all clusters.
-  func run() async throws -> (sites: [Site], member: Member?) {
+  func run(allowsEarlier: Bool) async throws -> (sites: [Site], member: Member?) {
     guard request.clusters.count <= request.contexts.count else {
       throw AdminError.usage(
         "there are more names of clusters than contexts",
@@ -52,10 +53,12 @@ struct Preflight: Sendable {
       if choices.images.folder != nil { problems += site.survey.loadProblems }
       if request.isChecked { problems += site.survey.checkProblems }
       let ofName = isCutOff ? nil : advice.problem(of: claim, context: site.client.context)
-      if let problem = clusterSetProblem(site, genesis) ?? ofName ?? releaseProblem(site) {
+      let isUpgraded = allowsEarlier && site.runsEarlierRelease
+      let ofRelease = isUpgraded ? nil : releaseProblem(site)
+      if let problem = clusterSetProblem(site, genesis) ?? ofName ?? ofRelease {
         problems.append(problem)
       }
-      if problems.isEmpty { problems = site.plan?.problems ?? [] }
+      if problems.isEmpty, !isUpgraded { problems = site.plan?.problems ?? [] }
       lines += problems.map { "\(site.client.context): \($0.what)\n  \($0.fix)" }
     }
     if let genesis, isCutOff { try refuseCutOff(sites, lines, genesis, roster, advice) }
@@ -148,7 +151,7 @@ struct Preflight: Sendable {
 
   private func clusterSetProblem(_ site: Site, _ genesis: Genesis?) -> InstallProblem? {
     guard let other = site.presence.clusterSet, other.id != genesis?.id else { return nil }
-    let uninstall = "starling uninstall --context \(site.client.context) --force"
+    let uninstall = "starling uninstall --context \(site.client.context.shellWord) --force"
     guard genesis != nil else {
       return InstallProblem(
         "it is a member of the ClusterSet \(other.name) already, and this machine knows no ClusterSet",
@@ -192,6 +195,13 @@ struct Preflight: Sendable {
         your kubeconfig. If all these clusters are gone, begin a new ClusterSet:
             \(advice.newClusterSet(config: config))
         """)
+  }
+}
+
+extension Site {
+  var runsEarlierRelease: Bool {
+    guard let status = presence.status, status.clusterSet != nil else { return false }
+    return VersionSkew.precedes(status.version, StarlingVersion.current)
   }
 }
 

@@ -1,14 +1,14 @@
 internal import API
 internal import Base
 internal import Host
-internal import Installer
+package import Installer
 internal import Manifests
 
 extension Release {
   private static let embeddedOnce = Result { try read() }
 
   /// The manifests that are part of the program.
-  static func embedded() throws -> Release { try embeddedOnce.get() }
+  package static func embedded() throws -> Release { try embeddedOnce.get() }
 
   private static func read() throws -> Release {
     var files: [String: [JSON]] = [:]

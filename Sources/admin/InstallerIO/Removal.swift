@@ -15,8 +15,6 @@ public struct Removal: Sendable {
   /// Leaves the membership where no other cluster's peer can be asked.
   let force: Bool
   let isConfirmed: Bool
-  /// Prints the plan, and changes nothing.
-  let showsPlan: Bool
   private let progress: InstallProgress
 
   static let leaveLimit: Duration = .seconds(30)
@@ -33,10 +31,8 @@ public struct Removal: Sendable {
   }
 
   public init(
-    _ session: AdminSession, context: String, cluster: String?, force: Bool, isConfirmed: Bool,
-    showsPlan: Bool
+    _ session: AdminSession, context: String, cluster: String?, force: Bool, isConfirmed: Bool
   ) {
-    self.showsPlan = showsPlan
     self.session = session
     self.context = context
     self.cluster = cluster
@@ -55,7 +51,14 @@ public struct Removal: Sendable {
     let found = try await session.presence(in: client, survey.facts)
     let plan = try await plan(client, found)
     let removal = InstallPlan(removing: plan?.claim.name ?? found.identity.name, in: survey)
-    if showsPlan {
+    if session.options.preview == .manifest {
+      // By name only: a Secret among them holds a key.
+      let named = survey.facts.objects.map {
+        InstallObject($0.type, KubernetesObject($0.type, $0.id.key))
+      }
+      return progress.print(named, in: context)
+    }
+    if session.options.preview != nil {
       guard survey.hasStarling || plan != nil else {
         return session.print("\(context): Starling is not installed there\n")
       }

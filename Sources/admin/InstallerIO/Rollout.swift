@@ -61,7 +61,7 @@ struct Rollout: Sendable {
         let error = AdminError(
           .timedOut, "\(client.context): \(name) are not ready after \(progress.elapsed)",
           fix:
-            "See: kubectl --context \(client.context) -n \(workload.key.namespace) get pods -o wide"
+            "See: kubectl --context \(client.context.shellWord) -n \(workload.key.namespace) get pods -o wide"
         )
         throw await watch.explaining(error, in: client.context)
       }

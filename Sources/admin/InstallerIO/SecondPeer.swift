@@ -201,7 +201,8 @@ struct SecondPeer: Sendable {
         "\(client.context): warning: the stopped second peer is still a member: \(error.message)")
       for key in keys.sorted() {
         progress.step(
-          "To remove it: starling revoke \(key.short) --keep all --context \(client.context)")
+          "To remove it: starling revoke \(key.short) --keep all --context \(client.context.shellWord)"
+        )
       }
       return
     }

@@ -164,7 +164,7 @@ struct SiteExposure: Sendable {
     -> AdminError
   {
     let describe =
-      "`kubectl --context \(client.context) -n \(key.namespace) describe service \(key.name)` says more."
+      "`kubectl --context \(client.context.shellWord) -n \(key.namespace) describe service \(key.name)` says more."
     let advice = obstacle.flatMap { $0.advice.isEmpty ? nil : $0.advice } ?? describe
     return AdminError(
       obstacle == nil ? .timedOut : .failed,

@@ -23,6 +23,22 @@ package enum AccessLoader {
       return try ClusterAccess.inCluster(
         environment: environment, namespace: namespace, folder: folder)
     }
+    let (merged, documents) = try read(kubeconfig)
+    do throws(AccessError) {
+      return try merged.access(context: context)
+    } catch {
+      if let located = locate(error, in: documents) { throw located }
+      throw error
+    }
+  }
+
+  package static func contextNames(in kubeconfig: String) throws -> [String] {
+    try read(kubeconfig).merged.contextNames
+  }
+
+  private static func read(_ kubeconfig: String) throws -> (
+    merged: Kubeconfig, documents: [YAMLDocument]
+  ) {
     let paths = kubeconfig.split(separator: ":").map { String($0) }
     // kubectl passes over the files of a list that do not exist.
     let present = paths.filter { Files.exists($0) }
@@ -38,12 +54,7 @@ package enum AccessLoader {
         throw document.error(error.parts.path, error.parts.reason)
       }
     }
-    do throws(AccessError) {
-      return try merged.access(context: context)
-    } catch {
-      if let located = locate(error, in: documents) { throw located }
-      throw error
-    }
+    return (merged, documents)
   }
 
   /// Returns the access of a command that a person runs. Only that one follows `HTTPS_PROXY`, which a Pod often has for

@@ -17,18 +17,25 @@ import ArgumentParser
     do {
       let arguments = Habits.rewritten(Array(CommandLine.arguments.dropFirst()))
       if let unknown = Habits.unknownCommand(in: arguments) { throw unknown }
-      var command = try Starling.parseAsRoot(arguments)
-      if var asynchronous = command as? any AsyncParsableCommand {
-        try await asynchronous.run()
+      if let topic = Help.topic(in: arguments) {
+        Terminal.write("\(lines: topic.text)\n", to: .output)
       } else {
-        try command.run()
+        try await run(try Starling.parseAsRoot(arguments))
       }
       if let failure = Terminal.outputFailure { throw failure }
+    } catch let error as AdminError where error == .previewed {
+      leave(Terminal.outputFailure ?? ExitCode.success)
     } catch let code as ExitCode {
       leave(Terminal.outputFailure ?? code)
     } catch {
       leave(error)
     }
+  }
+
+  static func run(_ command: any ParsableCommand) async throws {
+    var command = command
+    guard var asynchronous = command as? any AsyncParsableCommand else { return try command.run() }
+    try await asynchronous.run()
   }
 
   /// Everything that is wrong with the command line itself ends with status 2, what failed with its own.
@@ -37,6 +44,12 @@ import ArgumentParser
     if code == .validationFailure {
       Terminal.write("\(lines: Starling.fullMessage(for: error))\n", to: .error)
       Starling.exit(withError: ExitCode(ExitStatus.usage.rawValue))
+    }
+    if code == .success, !(error is ExitCode),
+      Starling.fullMessage(for: error) == Starling.helpMessage()
+    {
+      Terminal.write("\(lines: Help.overview)\n", to: .output)
+      leave(Terminal.outputFailure ?? ExitCode.success)
     }
     if error is ExitCode || error is CleanExit || code == .success {
       Starling.exit(withError: error)

@@ -21,6 +21,8 @@ public final class AdminSession: Sendable {
     public var passphraseFile: String?
     public var timeout: Duration
     public var isColourWanted: Bool
+    /// If it is set, the command changes nothing.
+    public var preview: Preview?
 
     public init(
       config: String? = nil, peer: String? = nil, cluster: String? = nil,
@@ -63,9 +65,31 @@ public final class AdminSession: Sendable {
 
   /// With the context as it is in its file now, and the key as it is unlocked here.
   package func reloaded() throws(AdminError) -> AdminSession {
+    try with { _ in }
+  }
+
+  /// Returns a session with other options, and the key as it is unlocked here.
+  public func with(_ change: (inout Options) -> Void) throws(AdminError) -> AdminSession {
+    var options = options
+    change(&options)
     let next = try AdminSession(options, environment: environment)
     next.key.withLock { [known = key.withLock { $0 }] key in key = known }
     return next
+  }
+
+  /// Asks for the passphrase of new keys, and returns a session that does not ask again.
+  package func withNewPassphrase() throws(AdminError) -> AdminSession {
+    var (options, environment) = (options, environment)
+    environment["STARLING_PASSPHRASE"] = try passphrase.new(for: "the keys in \(context.folder)")
+    (options.passphraseFile, environment["STARLING_PASSPHRASE_FILE"]) = (nil, nil)
+    return try AdminSession(options, environment: environment)
+  }
+
+  /// Runs a step of a larger command, and drops its standard output.
+  package func quietly<T>(_ body: () async throws -> T) async rethrows -> T {
+    captured.withLock { $0 = "" }
+    defer { captured.withLock { $0 = nil } }
+    return try await body()
   }
 
   public var now: APITime { APITime.now }
@@ -83,7 +107,9 @@ public final class AdminSession: Sendable {
     if let namedKey { return expanded(namedKey) }
     throw .usage(
       "no key is configured",
-      fix: "Use --key FILE, STARLING_KEY, or the line `key:` in \(context.path).")
+      fix:
+        "Run the command where an admin's key is. Or use --key FILE, STARLING_KEY, or the line `key:` in \(context.path)."
+    )
   }
 
   /// Replaces a leading `~/`, as git does in the name of its signing key.

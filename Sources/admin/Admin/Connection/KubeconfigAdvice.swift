@@ -88,6 +88,6 @@ package enum KubeconfigAdvice {
   }
 
   static func kubectl(_ context: String) -> String {
-    context.isEmpty ? "kubectl" : "kubectl --context \(context)"
+    context.isEmpty ? "kubectl" : "kubectl --context \(context.shellWord)"
   }
 }

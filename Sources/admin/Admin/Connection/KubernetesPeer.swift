@@ -25,6 +25,11 @@ package enum KubernetesPeer {
     }
   }
 
+  /// Returns the contexts of a kubeconfig; none if it cannot be read.
+  package static func contexts(kubeconfig: String?, environment: [String: String]) -> [String] {
+    (try? AccessLoader.contextNames(in: kubeconfig ?? self.kubeconfig(environment))) ?? []
+  }
+
   /// As kubectl finds it.
   package static func kubeconfig(_ environment: [String: String]) -> String {
     if let files = environment["KUBECONFIG"], !files.isEmpty { return files }
@@ -50,7 +55,7 @@ package enum KubernetesPeer {
     if !running.isEmpty { return (ready.isEmpty ? running : ready).map(\.key) }
     let name = context(address).isEmpty ? "NAME" : context(address)
     var fix: TerminalText =
-      "If it had one: starling repair --context \(name). Otherwise set it up: starling install --context \(name)"
+      "If it had one: starling repair --context \(name.shellWord). Otherwise set it up: starling install --context \(name.shellWord)"
     if let pod = pods.first {
       let describe = "\(kubectl(address)) -n \(pod.namespace) describe pod \(pod.name)"
       fix = "`\(describe)` says why it does not start."

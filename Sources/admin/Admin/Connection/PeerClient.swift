@@ -175,7 +175,7 @@ public struct PeerClient: Sendable {
     throw AdminError(
       .unreachable, "no peer listens at \(address)",
       fix: address == .local
-        ? "`starling setup` starts this host's peer, and `journalctl -u starlingd` shows why it has ended. "
+        ? "`starling up` starts this host's peer, and `journalctl -u starlingd` shows why it has ended. "
           + "Name another peer with --context or --peer."
         : "Check that starlingd runs with that socket, or name another peer with --peer.")
   }

@@ -1,3 +1,4 @@
+internal import Base
 internal import Glibc
 internal import Host
 internal import POSIX
@@ -23,7 +24,8 @@ public enum TextFile {
     // No other user can read a pipe (`<(pass show ...)`).
     if isSecret, FileStamp(open: file)?.isExposed == true {
       throw AdminError(
-        .failed, "\(path): other users can read this secret", fix: "Run: chmod 600 \(path)")
+        .failed, "\(path): other users can read this secret",
+        fix: "Run: chmod 600 \(path.shellWord)")
     }
     do {
       return try Files.read(file, limit: limit, path)

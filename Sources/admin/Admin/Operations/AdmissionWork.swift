@@ -34,6 +34,17 @@ extension AdminSession {
   /// Admits a cluster's peer by its key.
   public func admit(_ request: AdmissionRequest, _ format: OutputFormat) async throws {
     try TokenRequest(cluster: request.cluster, seeds: request.seeds).check()
+    let whom = request.key.map { "the peer \($0.fingerprint)" } ?? "the peer that answers"
+    try preview(["admit \(whom) as \(request.cluster)"]) {
+      let subject = request.key.map { JSON.string($0.hex) }
+      return [
+        [
+          "grant": .object([
+            "capabilities": [.string("own:\(request.cluster)")], "subject": subject,
+          ])
+        ]
+      ]
+    }
     do {
       // The person at the terminal compares the fingerprint, so no certificate has to prove the peer.
       try await withPeer(judgesAll: true) { client in

@@ -58,20 +58,22 @@ extension AdminSession {
     plan: (RegisterSnapshot) throws(AdminError) -> ChangePlan
   ) async throws {
     try await withPeer { client in
-      if request.destination == .peer {
+      if request.destination == .peer, options.preview == nil {
         try await admitFirstPeer(client, awaitsOthers: request.wait != nil)
       }
       var state = try await signingState(client)
       var shown = try plan(state.snapshot)
-      if declares { declare(&shown, state, request) }
+      if declares, options.preview == nil { declare(&shown, state, request) }
       if request.ifUnchanged { try shown.check(unchanged: request.bases) }
       shown = await client.assess(shown, on: state.snapshot)
+      try preview(shown, on: state.snapshot)
       if !request.format.isStructured { show(shown, request) }
       guard !shown.isEmpty else {
         try await prepare?()
         try await Delivery(self).flush(state.outbox, to: client)
         return try await followEarlier(shown, state, request, client)
       }
+      _ = try keyPath()
       let asked = try confirm(
         "Sign and send this?", isConfirmed: request.isConfirmed,
         isOptional: !request.needsConfirmation
@@ -219,7 +221,7 @@ extension AdminSession {
   public func confirm(
     _ question: String, isConfirmed: Bool, isOptional: Bool = false, allowsUnattended: Bool = false
   ) throws(AdminError) -> Bool {
-    if isConfirmed { return false }
+    if isConfirmed || options.preview != nil { return false }
     guard Terminal.isTerminal(.error), Terminal.isTerminal(.output) else {
       if isOptional { return false }
       if allowsUnattended, ["1", "true"].contains(environment["STARLING_UNATTENDED"] ?? "") {
@@ -242,6 +244,7 @@ extension AdminSession {
   public func write(
     _ changesets: [Changeset], name: String, comments: [String], to path: String
   ) throws(AdminError) {
+    try preview(changesets)
     let text = changesets.map { changeset in
       SignedChangesetFile.text(changeset, name: name, comments: comments)
     }.joined(separator: "---\n")
@@ -255,8 +258,8 @@ extension AdminSession {
   public func signingHint(_ choice: GrantChoice, _ path: String) -> TerminalText {
     let file = path == "-" ? "FILE" : path
     return choice.threshold > 1
-      ? "signed by 1 of the \(choice.threshold) root keys it needs; next: starling cosign \(file)"
-      : "signed, not sent; next: starling push \(file)"
+      ? "signed by 1 of the \(choice.threshold) root keys it needs; next: starling cosign \(file.shellWord)"
+      : "signed, not sent; next: starling push \(file.shellWord)"
   }
 
   public func print(_ text: TerminalText) {
@@ -264,7 +267,8 @@ extension AdminSession {
       captured? += text
       return captured != nil
     }
-    if !isCaptured { Terminal.write(text, to: .output) }
+    // The manifest has standard output to itself.
+    if !isCaptured { Terminal.write(text, to: options.preview == .manifest ? .error : .output) }
   }
 
   /// A list or an object in the format that was asked for.

@@ -37,6 +37,7 @@ public struct Delivery: Sendable {
     _ changesets: [Changeset], outbox: [Changeset] = [], to client: PeerClient,
     plan: ChangePlan? = nil
   ) async throws -> DeliveryReport {
+    try session.preview(changesets)
     try await flush(outbox, to: client)
     var report = DeliveryReport(plan: plan)
     guard !changesets.isEmpty else { return report }
@@ -51,7 +52,7 @@ public struct Delivery: Sendable {
   }
 
   public func flush(_ outbox: [Changeset], to client: PeerClient) async throws {
-    guard !outbox.isEmpty else { return }
+    guard !outbox.isEmpty, session.options.preview == nil else { return }
     let results = try await client.push(outbox).results
     for (changeset, result) in zip(outbox, results) {
       switch result.outcome {

@@ -31,6 +31,7 @@ extension AdminSession {
         note("cluster \(cluster) is already \(isDrained ? "drained" : "in use")")
       } else {
         if !request.format.isStructured { print(chosen.text(style: output)) }
+        if options.preview == nil { _ = try keyPath() }
         try confirm(
           "Sign and send this?", isConfirmed: request.isConfirmed, isOptional: !isDrained,
           allowsUnattended: true)
@@ -74,7 +75,9 @@ extension AdminSession {
   ) async throws {
     try await withPeer { client in
       let state = try await signingState(client)
-      guard let write = try await plan(state.snapshot, client) else { return }
+      let planned = try await plan(state.snapshot, client)
+      try preview(planned == nil ? [] : [message], writes: planned.map { [$0] } ?? [])
+      guard let write = planned else { return }
       let key = try signingKey()
       let choice = try state.choice(
         for: key.publicKey, needs: [.hold(.admit)], under: request.under, now: now)

@@ -138,6 +138,9 @@ extension AdminSession {
           + "\(own.cluster.printable()); nothing was changed",
         fix: "Restore this peer's own backup.")
     }
+    try preview(["replace the store in \(dataDirectory) by \(backup)"]) {
+      [["backup": .string(backup), "dataDir": .string(dataDirectory)]]
+    }
     do throws(StorageError) {
       let kept = try ChangesetStore.restore(
         from: backup, to: dataDirectory, wallMilliseconds: now.milliseconds)

@@ -46,6 +46,10 @@ public struct ClusterSetReport: Codable, Hashable, Sendable {
   public var genesisFile: String
   public var contextFile: String
 
+  public var nextKeyAdvice: TerminalText {
+    NextRootKey.advice(nextKeyFile, holders: rootKeys.count)
+  }
+
   public var text: TerminalText {
     """
     ClusterSet \(name), \(id.hex)
@@ -53,7 +57,7 @@ public struct ClusterSetReport: Codable, Hashable, Sendable {
       next root key  \(nextKeyFile)
       genesis        \(genesisFile)
       context        \(contextFile)
-    \(NextRootKey.advice(nextKeyFile, holders: rootKeys.count))
+    \(nextKeyAdvice)
     Next, beside the first peer once it runs: starling admit NAME
     Then for each further cluster: starling token create --cluster NAME > NAME.token
 

@@ -37,6 +37,7 @@ extension AdminSession {
       for token in tokens {
         note("ends: the token \(token.id.short), made \(Age.text(token.at, now: now)) ago")
       }
+      try preview(request)
       if !tokens.isEmpty {
         try confirm(
           "\(request.cluster) has a token from an earlier replacement. End its tokens?",

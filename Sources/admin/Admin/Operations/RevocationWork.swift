@@ -157,6 +157,8 @@ extension AdminSession {
         let warnings = loss.map { $0.text(style: output, canRollBack: false) }
         print(removal.text(style: output) + warnings.joined())
       }
+      try preview(["remove cluster \(cluster)"], writes: removal.writes)
+      _ = try keyPath()
       try confirm("Remove cluster \(cluster)?", isConfirmed: request.isConfirmed)
       let key = try signingKey()
       let needs = removal.needs { id in Set(state.chain(of: id)).union([state.clusterSet]) }

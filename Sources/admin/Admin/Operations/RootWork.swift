@@ -100,6 +100,7 @@ extension AdminSession {
   /// Replaces the root keys: the present ones and those that they name as their successors sign.
   public func rotateRoot(_ request: RootRotationRequest) async throws {
     if let earlier = try await interruptedRotation(request) {
+      try preview(["finish the interrupted rotation"]) { [] }
       note("continuing an interrupted run, which has replaced the root keys")
       let report = earlier.report
       let other = request.arguments.filter { earlier.arguments[$0.key] != $0.value }.keys.sorted()
@@ -129,6 +130,10 @@ extension AdminSession {
       try await LogCheck.require(list.items, with: client)
       let shown = list.table(now: now).text(wide: false, style: errors)
       note("signed under version \(present.number) of the root:\n\(shown)")
+      try preview(["replace the root keys, keeping \(list.kept.count) changesets"]) {
+        let keys = JSON.array(root.keys.map { .string($0.hex) })
+        return [["rootKeys": keys, "rootThreshold": .integer(Int64(root.threshold))]]
+      }
       try confirm(
         "Replace the root keys, keeping \(list.kept.count) changesets?",
         isConfirmed: request.isConfirmed)
@@ -340,10 +345,10 @@ extension AdminSession {
       signed with your present and your new root key, not sent
       missing signatures: \(present.root.threshold - 1) by present root keys, \
       \(root.threshold - 1) by new ones; each holder adds one with
-        starling cosign \(file) --key KEY-FILE
+        starling cosign \(file.shellWord) --key KEY-FILE
       then, to put the new root into effect:
-        starling push \(file)
-        starling context set --key \(newFile)
+        starling push \(file.shellWord)
+        starling context set --key \(newFile.shellWord)
       """
   }
 

@@ -3,7 +3,7 @@ public import Base
 internal import Identity
 internal import Replication
 internal import Slices
-internal import Wire
+public import Wire
 
 /// A token, as `-o json` shows it. Field names are stable.
 public struct TokenReport: Codable, Hashable, Sendable {
@@ -25,6 +25,7 @@ extension AdminSession {
   /// Makes a token with the peer if one can be reached, else with the context file.
   public func makeToken(_ request: TokenRequest) async throws -> MadeToken {
     try request.check()
+    try preview(request)
     guard try reachablePeer() != nil else {
       noteRelease(for: request)
       return try makeTokenOffline(request)
@@ -48,6 +49,22 @@ extension AdminSession {
       note("\(error.message); the token does not contain it")
       noteRelease(for: request)
       return try makeTokenOffline(request)
+    }
+  }
+
+  func preview(_ request: TokenRequest) throws(AdminError) {
+    let end = request.replacesPeers ? ["remove the peers of \(request.cluster)"] : []
+    try preview(end + ["admit cluster \(request.cluster), and create its join token"]) {
+      let register: Value = [
+        "path": .string(SlicePath.cluster(request.cluster).text),
+        "value": try request.admission(over: nil),
+      ]
+      return [
+        [
+          "grant": ["capabilities": [.string("enrol:\(request.cluster)")]],
+          "writes": [JSON(register)],
+        ]
+      ]
     }
   }
 
@@ -199,6 +216,8 @@ public enum JoinWork {
     } else if argument.hasPrefix("@") {
       text = try TextFile.read(String(argument.dropFirst()), limit: JoinToken.maximumBytes)
     }
+    // A token has no quotes, so those come from where it was copied.
+    text.removeAll { "\"'`\u{2018}\u{2019}\u{201c}\u{201d}".contains($0) }
     // Not split at line ends: a mail program may have wrapped a token.
     let parts = text.split(separator: JoinToken.prefix, omittingEmptySubsequences: false)
     var texts = parts.dropFirst().map { JoinToken.prefix + $0 }
@@ -208,7 +227,9 @@ public enum JoinWork {
       for text in texts { tokens.append(try JoinToken(text, crypto: .sodium)) }
     } catch {
       throw .usage(
-        "this is not a join token: \(error)",
+        parts.count > 1 && texts != [text] || text.hasPrefix(JoinToken.prefix)
+          ? "this is not a join token: it is incomplete or damaged; copy the whole line"
+          : "this is not a join token",
         fix: "A token begins with \(JoinToken.prefix) and is one line; from a file: @FILE.")
     }
     let first = tokens[0]
@@ -219,6 +240,11 @@ public enum JoinWork {
         fix: "Give the tokens of one cluster: starling token create --cluster NAME --peers 2")
     }
     return tokens.map(\.text).joined(separator: "\n")
+  }
+
+  /// Returns the first of the tokens that `token` has returned.
+  public static func first(of text: String) throws -> JoinToken {
+    try JoinToken(String(text.prefix { $0 != "\n" }), crypto: .sodium)
   }
 
   public static func text(_ answer: APIJoinAnswer, style: TextStyle) -> TerminalText {

@@ -94,7 +94,7 @@ public struct ManifestFile: Sendable {
       if document.value["kind"]?.string == SignedChangesetFile.kind {
         throw .usage(
           "\(file): this is a signed changeset, not a manifest",
-          fix: "Send it: starling push \(file)")
+          fix: "Send it: starling push \(file.shellWord)")
       }
       do throws(ManifestError) {
         switch try Manifest(document.value) {

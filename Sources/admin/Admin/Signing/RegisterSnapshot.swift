@@ -47,6 +47,16 @@ public struct RegisterSnapshot: Sendable {
     return paths
   }
 
+  /// Returns the snapshot as it will be once a cluster is admitted. It is for plans that are only checked or shown.
+  package func admitting(_ request: TokenRequest) throws(AdminError) -> RegisterSnapshot {
+    let path = SlicePath.cluster(request.cluster).text
+    var next = self
+    next.table.apply([
+      RegisterWrite(path: path, value: try request.admission(over: table.value(path)))
+    ])
+    return next
+  }
+
   /// Adds a changeset that was signed here and has not reached the peer yet, so that the next one
   /// follows it instead of making its dots again.
   public mutating func include(_ changeset: Changeset) {

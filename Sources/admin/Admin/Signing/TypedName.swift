@@ -1,3 +1,4 @@
+internal import Base
 public import Slices
 
 /// Reads the name of an object in each form that a command prints it.
@@ -25,8 +26,15 @@ public enum TypedName {
     let parts = authority.split(separator: ":", omittingEmptySubsequences: false)
     let port = parts.count == 2 ? UInt16(parts[1]) : nil
     guard port != nil || (parts.count == 1 && pieces.count == 2) else { return nil }
-    return (String(parts[0]), port)
+    return (String(parts[0]), port ?? schemePorts[pieces[0].lowercased()])
   }
+
+  /// The ports that clients use for a URL without one (IANA's service names, and the databases' manuals).
+  private static let schemePorts: [String: UInt16] = [
+    "http": 80, "ws": 80, "https": 443, "wss": 443, "ssh": 22, "ldap": 389, "ldaps": 636,
+    "mysql": 3_306, "postgres": 5_432, "postgresql": 5_432, "amqp": 5_672, "amqps": 5_671,
+    "redis": 6_379, "rediss": 6_379, "mongodb": 27_017,
+  ]
 
   /// Reads a service or a Deployment: `shop/web`, `service/shop/web`, its DNS name or a URL, and with a namespace also
   /// `web` and `service/web`. Returns `nil` for other texts.
@@ -52,6 +60,16 @@ public enum TypedName {
   public static func required(_ text: String, in namespace: String?) throws(AdminError)
     -> ServiceName
   {
+    let labels = (address(text)?.host ?? text).split(separator: ".")
+    guard
+      labels.count < 3 || labels.contains("svc") || labels.last == "local"
+        || text.hasPrefix("deployment")
+    else {
+      throw .usage(
+        "\"\(text)\" is not NAMESPACE/NAME, and not the name of a service",
+        fix:
+          "Use a name such as shop/db. To export another machine, add --address \(text.shellWord).")
+    }
     if let name = namespaced(text, in: namespace) { return name }
     if let namespace, namespaced(text) != nil {
       throw .usage("\(text) is not in the namespace \(namespace)", fix: "Leave out --namespace.")

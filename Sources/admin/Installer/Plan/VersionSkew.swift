@@ -1,3 +1,5 @@
+internal import Base
+
 /// The rule for which releases work together.
 public enum VersionSkew {
   /// The rule in words.
@@ -10,17 +12,21 @@ public enum VersionSkew {
     return abs(a[1] - b[1]) <= 1 || (a[0] == 0 && [a[1], b[1]].allSatisfy { 1...4 ~= $0 })
   }
 
+  /// Whether the first release is earlier than the second.
+  public static func precedes(_ one: String, _ other: String) -> Bool {
+    (numbers(one) ?? []).lexicographicallyPrecedes(numbers(other) ?? [])
+  }
+
   /// Returns why `install` of the release `own` leaves a cluster alone; `nil` if the cluster runs that release.
   public static func installProblem(running: String, own: String, context: String)
     -> InstallProblem?
   {
     guard running != own else { return nil }
-    let isLater = (numbers(own) ?? []).lexicographicallyPrecedes(numbers(running) ?? [])
     return InstallProblem(
       "it runs release \(running)",
-      fix: isLater
+      fix: precedes(own, running)
         ? "This is \(own). Use the starling of that release."
-        : "Leave this context out, or run: starling upgrade --context \(context)"
+        : "Leave this context out, or run: starling upgrade --context \(context.shellWord)"
     )
   }
 

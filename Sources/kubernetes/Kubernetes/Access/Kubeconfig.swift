@@ -28,6 +28,8 @@ public struct Kubeconfig: Hashable, Sendable {
 
   public init() {}
 
+  public var contextNames: [String] { contexts.keys.sorted() }
+
   /// Adds a file behind those that were added before.
   ///
   /// - Parameter folder: the file's folder, absolute.

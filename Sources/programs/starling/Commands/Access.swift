@@ -10,8 +10,8 @@ struct Access: AsyncParsableCommand {
       be refused. Nodes in Kubernetes report with a delay of 15 s or more.
 
       Example:
-        starling access
-      """)
+        starling debug access
+      """, shouldDisplay: false)
 
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions

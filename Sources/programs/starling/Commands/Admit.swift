@@ -11,15 +11,15 @@ struct Admit: AsyncParsableCommand {
       and gives it the genesis if it has none.
 
       Example, beside the first peer:
-        starling admit eu-1
+        starling cluster admit eu-1
 
       Example, a peer that was started with a token without a secret, and that shows its key in \
       `starling status`:
-        starling admit eu-1 5f0c...
+        starling cluster admit eu-1 5f0c...
 
       Example, from a machine that reaches no peer:
-        starling admit eu-1 5f0c... --out - | ssh eu-1 starling push -
-      """)
+        starling cluster admit eu-1 5f0c... --out - | ssh eu-1 starling trust push -
+      """, shouldDisplay: false)
 
   @Argument(help: "The cluster's name, a DNS label.")
   var cluster: String
@@ -46,11 +46,12 @@ struct Admit: AsyncParsableCommand {
   var yes = false
 
   @OptionGroup var under: UnderOption
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions
 
   func run() async throws {
-    try await common.session().admit(
+    try await common.session(preview.kind(output.output)).admit(
       AdmissionRequest(
         cluster: cluster, key: subject?.key, seeds: seed, file: out, under: under.under?.digest,
         isConfirmed: yes), output.output)

@@ -23,13 +23,14 @@ struct Apply: AsyncParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "With --if-unchanged: the base that `plan` printed, or its first digits. For one slice.",
+      "With --if-unchanged: the base that --plan printed, or its first digits. For one slice.",
       valueName: "base"))
   var base: String?
 
-  @Flag(help: "Only show the plan, as `starling plan` does.") var dryRun = false
+  @Flag(help: .hidden) var dryRun = false
 
   @OptionGroup var change: ChangeOptions
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
 
   func validate() throws {
@@ -47,8 +48,8 @@ struct Apply: AsyncParsableCommand {
       throw ValidationError("--base works with one slice only.")
     }
     var bases: [String: String] = [:]
-    let session = try common.session()
-    guard !dryRun else { return try await Plan.show(files, session, change.output.output) }
+    let session = try common.session(preview.kind(change.format))
+    guard !dryRun, !preview.plan else { return try await Plan.show(files, session, change.format) }
     for file in files where change.ifUnchanged {
       let name = file.manifest.name
       bases[name] = try base ?? file.checkedBase()

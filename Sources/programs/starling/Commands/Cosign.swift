@@ -10,8 +10,8 @@ struct Cosign: AsyncParsableCommand {
       needs --yes. It works without a peer, because the root keys are in the genesis.
 
       Example:
-        starling cosign grant.signed.yaml && git commit -am 'second signature'
-      """)
+        starling trust cosign grant.signed.yaml && git commit -am 'second signature'
+      """, shouldDisplay: false)
 
   @Argument(help: "The signed changeset. The command replaces the file.", completion: .file())
   var file: String

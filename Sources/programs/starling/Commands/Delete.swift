@@ -47,6 +47,7 @@ struct Delete: AsyncParsableCommand {
 
   @OptionGroup var absence: AbsenceOption
   @OptionGroup var change: ChangeOptions
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
 
   func validate() throws {
@@ -56,7 +57,7 @@ struct Delete: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let session = try common.session()
+    let session = try common.session(preview.kind(change.format))
     guard let first else {
       return try await delete(try ManifestFile.read(files).map(\.manifest.name), session)
     }

@@ -4,7 +4,7 @@ import ArgumentParser
 struct Describe: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "describe",
-    abstract: "Show details of one slice, cluster, service, spread, tunnel or grant.",
+    abstract: "Show details of one object.",
     discussion: """
       Example:
         starling describe slice blue

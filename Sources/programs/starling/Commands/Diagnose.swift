@@ -5,7 +5,7 @@ import Inspection
 struct Doctor: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "doctor",
-    abstract: "Find problems in all clusters, and print how to cure them.",
+    abstract: "Find problems in all clusters, and print their fixes.",
     discussion: """
       Every peer examines its host or cluster, and probes the others. The exit status is 1 after an \
       error, 7 after warnings alone, and 0 without findings.
@@ -24,7 +24,8 @@ struct Doctor: AsyncParsableCommand {
 struct TrafficOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "A kubeconfig context whose cluster gets test Pods. Name two or more.", valueName: "name"))
+      "A kubeconfig context whose cluster gets test Pods. Name two or more.", valueName: "name"),
+    completion: .contexts)
   var context: [String] = []
 
   @Option(
@@ -53,7 +54,7 @@ struct TrafficOptions: ParsableArguments {
 struct Verify: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "verify",
-    abstract: "Test DNS, TCP, UDP, packet sizes and policies between all pairs of clusters.",
+    abstract: "Test DNS, TCP, UDP and policies between all clusters.",
     discussion: """
       With two or more contexts the command starts Pods with your rights, and removes them afterwards. \
       Otherwise the peers send the packets.
@@ -76,11 +77,11 @@ struct Benchmark: AsyncParsableCommand {
       The result is the median round. A throughput test competes with your traffic.
 
       Example:
-        starling benchmark latency --context eu --context us
+        starling debug benchmark latency --context eu --context us
 
-      Example, from this host to an exported `starling probe serve :7000`:
-        starling benchmark throughput --to echo.shop.svc.slice.local:7000
-      """)
+      Example, from this host to an exported `starling debug probe serve :7000`:
+        starling debug benchmark throughput --to echo.shop.svc.slice.local:7000
+      """, shouldDisplay: false)
 
   enum Kind: String, ExpressibleByArgument, CaseIterable { case latency, throughput }
 
@@ -114,9 +115,9 @@ struct Probe: AsyncParsableCommand {
       The server answers any client, so stop it after the test.
 
       Example:
-        starling probe serve :7000
-        starling probe echo echo.shop.svc.slice.local:7000
-      """)
+        starling debug probe serve :7000
+        starling debug probe echo echo.shop.svc.slice.local:7000
+      """, shouldDisplay: false)
 
   @Argument(help: "What to do.") var kind: ProbeKind
   @Argument(help: "HOST:PORT, or :PORT to serve.") var targets: [String]
@@ -134,8 +135,8 @@ struct Gather: AsyncParsableCommand {
       It has the findings of all peers, the state of the asked peer, and the logs of its host or cluster.
 
       Example:
-        starling gather --context eu --out eu.tar
-      """)
+        starling debug gather --context eu --out eu.tar
+      """, shouldDisplay: false)
 
   @Option(help: ArgumentHelp("The new file.", valueName: "file"), completion: .file())
   var out = "starling-support.tar"
@@ -151,7 +152,7 @@ struct Gather: AsyncParsableCommand {
 struct Dashboard: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "dashboard",
-    abstract: "Serve a read-only web page about the ClusterSet on this machine.",
+    abstract: "Serve a read-only web page about the ClusterSet.",
     discussion: """
       The command prints an address with a secret in it. Your key stays in this process.
 
@@ -171,8 +172,8 @@ struct Top: AsyncParsableCommand {
     abstract: "Show the services with the most traffic between clusters.",
     discussion: """
       Example:
-        starling top -w
-      """)
+        starling debug top -w
+      """, shouldDisplay: false)
 
   @OptionGroup var watching: WatchOption
   @OptionGroup var common: CommonOptions

@@ -34,6 +34,7 @@ struct Drain: AsyncParsableCommand {
   var deadline: String?
   @OptionGroup var only: ServiceOption
   @OptionGroup var change: ChangeOptions
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
 
   func run() async throws {
@@ -45,10 +46,11 @@ struct Drain: AsyncParsableCommand {
     }
     var request = change.request()
     if deadline != nil { request.wait = change.waitTimeout.duration }
+    let session = try common.session(preview.kind(change.format))
     guard let service = only.service else {
-      return try await common.session().drain(cluster: cluster, true, times, request)
+      return try await session.drain(cluster: cluster, true, times, request)
     }
-    try await common.session().drain(service, in: cluster, true, times, request)
+    try await session.drain(service, in: cluster, true, times, request)
   }
 }
 
@@ -66,10 +68,13 @@ struct Undrain: AsyncParsableCommand {
   var cluster: String
   @OptionGroup var only: ServiceOption
   @OptionGroup var change: ChangeOptions
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
 
   func run() async throws {
-    let (session, times) = (try common.session(), DrainTimes(period: .zero))
+    let (session, times) = (
+      try common.session(preview.kind(change.format)), DrainTimes(period: .zero)
+    )
     guard let service = only.service else {
       return try await session.drain(cluster: cluster, false, times, change.request())
     }
@@ -80,7 +85,7 @@ struct Undrain: AsyncParsableCommand {
 struct Rebalance: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "rebalance",
-    abstract: "Bring the open connections of a service back after a failover.",
+    abstract: "Move open connections back after a failover.",
     discussion: """
       Each cluster resets its connections to other clusters that the traffic policy no longer selects. The clients \
       then reconnect to the clusters that get new connections.
@@ -99,10 +104,11 @@ struct Rebalance: AsyncParsableCommand {
     completion: .names(.slices), transform: TypedName.slice)
   var slice: String?
   @OptionGroup var change: ChangeOptions
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
 
   func run() async throws {
-    try await common.session().rebalance(
+    try await common.session(preview.kind(change.format)).rebalance(
       try service.read(), slice: slice, over: try period(over, of: "--over"), change.request())
   }
 }

@@ -10,8 +10,8 @@ struct Edit: AsyncParsableCommand {
       another admin changed the slice meanwhile, nothing is sent and your text is kept.
 
       Example:
-        EDITOR=nano starling edit slice blue
-      """)
+        EDITOR=nano starling slice edit blue
+      """, shouldDisplay: false)
 
   @Argument(help: "The word slice, or slice/NAME.", completion: .list(["slice"]))
   var kind: String
@@ -20,11 +20,16 @@ struct Edit: AsyncParsableCommand {
   var name: String?
 
   @OptionGroup var change: ChangeOptions
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
 
   func run() async throws {
-    let session = try common.session()
+    let session = try common.session(preview.kind(change.format))
     let name = try ObjectArguments.one(kind, name, of: [.slices], verb: "edit").name
+    try await Self.edit(name, change, session)
+  }
+
+  static func edit(_ name: String, _ change: ChangeOptions, _ session: AdminSession) async throws {
     let isChanged = try await session.edit(slice: name) { edited in
       var request = change.request(bases: [name: edited.base ?? ""])
       request.ifUnchanged = true

@@ -71,8 +71,11 @@ struct Export: AsyncParsableCommand {
     help: "Let all exporters serve the name, also if it had a primary. It needs an admin's key.")
   var activeActive = false
 
+  @Flag(help: "On a host: export although other clusters serve the name on other ports.")
+  var force = false
+
   @OptionGroup var signing: SigningOptions
-  @OptionGroup var printing: PrintOption
+  @OptionGroup var printing: PrintOptions
   @OptionGroup var clusters: ContextOptions
 
   private var isForHost: Bool {
@@ -96,7 +99,7 @@ struct Export: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let (name, session) = (try service.read(), try clusters.session())
+    let (name, session) = (try service.read(), try clusters.session(printing.kind()))
     let contexts = try clusters.contexts(of: session)
     let answer = primary.map(WriterChoice.Answer.primary) ?? (activeActive ? .activeActive : nil)
     let writers = WriterChoice(answer, for: name, signing.request, session)
@@ -110,7 +113,7 @@ struct Export: AsyncParsableCommand {
     }
     var export = HostExport(name, session)
     (export.slice, export.ports, export.addresses) = (slice, port, address)
-    (export.within, export.check) = (within, check)
+    (export.within, export.check, export.isForced) = (within, check, force)
     try await printing.isPrinted ? export.print() : export.run(writers: writers)
   }
 }
@@ -131,11 +134,11 @@ struct Unexport: AsyncParsableCommand {
 
   @OptionGroup var service: NamespacedArguments
   @OptionGroup var absence: AbsenceOption
-  @OptionGroup var printing: PrintOption
+  @OptionGroup var printing: PrintOptions
   @OptionGroup var clusters: ContextOptions
 
   func run() async throws {
-    let (name, session) = (try service.read(), try clusters.session())
+    let (name, session) = (try service.read(), try clusters.session(printing.kind()))
     let contexts = try clusters.contexts(of: session)
     if contexts.isEmpty {
       let export = HostExport(name, session)

@@ -6,7 +6,7 @@ import Slices
 struct Flows: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "flows",
-    abstract: "Follow the connections between clusters: who calls whom, and the outcome.",
+    abstract: "Follow the connections between clusters.",
     discussion: """
       It begins with the latest that the peers remember, and runs until Ctrl-C. Alike connections share a line. \
       With -o json, each line is one object. The asked peer's cluster has to be a member of the slice.

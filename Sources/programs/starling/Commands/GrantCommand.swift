@@ -16,16 +16,16 @@ struct GrantCommand: AsyncParsableCommand {
         read            read the API of peers over the network
 
       Example, a team's admin for its own slices, for a quarter:
-        starling grant 5f0c... --name ana --capability 'slice:blue-*' \\
+        starling trust grant 5f0c... --name ana --capability 'slice:blue-*' \\
           --capability read --not-after 90d
 
       Example, an operator who can admit clusters, and delegate that over two levels:
-        starling grant 81aa... --capability admit --capability grant --delegate 2
+        starling trust grant 81aa... --capability admit --capability grant --delegate 2
 
       Example, a Kubernetes cluster signs the Slice objects that are applied there, and no longer does:
-        starling grant --cluster eu --capability 'slice:shop-*'
-        starling revoke signer/eu --keep all
-      """)
+        starling trust grant --cluster eu --capability 'slice:shop-*'
+        starling trust revoke signer/eu --keep all
+      """, shouldDisplay: false)
 
   @Argument(
     help: ArgumentHelp(
@@ -70,6 +70,7 @@ struct GrantCommand: AsyncParsableCommand {
   var out: String?
 
   @OptionGroup var under: UnderOption
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions
 
@@ -93,7 +94,7 @@ struct GrantCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let session = try common.session()
+    let session = try common.session(preview.kind(output.output))
     let capabilities = Set(capability.map(\.capability)).sorted()
     try ArgumentRules.check(capabilities: capabilities)
     try await session.withPeer { client in

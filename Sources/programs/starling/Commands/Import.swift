@@ -5,7 +5,7 @@ struct Import: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "import",
     abstract: "Convert another system's configuration into manifests.",
-    subcommands: [KubeSlice.self, Submariner.self, Cilium.self])
+    shouldDisplay: false, subcommands: [KubeSlice.self, Submariner.self, Cilium.self])
 
   struct Input: ParsableArguments {
     @OptionGroup var manifest: ManifestOption
@@ -22,7 +22,7 @@ struct Import: AsyncParsableCommand {
         Example:
           kubectl get clusters.submariner.io,serviceexports -A -o yaml \\
             > submariner.yaml
-          starling import submariner -f submariner.yaml --cidr 10.11.0.0/16
+          starling slice import submariner -f submariner.yaml --cidr 10.11.0.0/16
         """)
 
     @OptionGroup var input: Input
@@ -46,7 +46,7 @@ struct Import: AsyncParsableCommand {
 
         Example:
           kubectl get services -A -o yaml > services.yaml
-          starling import cilium -f services.yaml | kubectl apply --server-side -f -
+          starling slice import cilium -f services.yaml | kubectl apply --server-side -f -
         """)
 
     @OptionGroup var input: Input
@@ -69,7 +69,7 @@ struct Import: AsyncParsableCommand {
 
         Example:
           kubectl get sliceconfigs,sliceqosconfigs -A -o yaml > kubeslice.yaml
-          starling import kubeslice -f kubeslice.yaml | starling apply -f -
+          starling slice import kubeslice -f kubeslice.yaml | starling apply -f -
         """)
 
     @OptionGroup var input: Input

@@ -9,18 +9,18 @@ struct Init: AsyncParsableCommand {
     discussion: """
       The genesis names the ClusterSet and its root keys; its hash is the ClusterSet's identity. \
       The command creates all files on this machine and saves their paths in the context. The root \
-      key can do everything. If it is stolen, only the next root key can replace it (`starling \
+      key can do everything. If it is stolen, only the next root key can replace it (`starling trust \
       root rotate`), so move the file of the next root key to offline storage.
 
       Example, one root key:
-        starling init --name prod
+        starling trust init --name prod
 
       Example, two of three people have to sign what the root does (each makes a root key and a \
-      next root key with `starling key new` and sends the public halves, `starling key show`):
-        starling init --name prod --threshold 2 \\
+      next root key with `starling trust key new` and sends the public halves, `starling trust key show`):
+        starling trust init --name prod --threshold 2 \\
           --root-key 5f0c... --root-key 81aa... \\
           --next-root-key a1b2... --next-root-key c3d4...
-      """)
+      """, shouldDisplay: false)
 
   @Option(help: "Name of the ClusterSet, a DNS label.")
   var name: String

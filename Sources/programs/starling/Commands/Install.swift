@@ -7,21 +7,23 @@ import Slices
 struct Install: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "install",
-    abstract: "Set up Starling in Kubernetes clusters, and connect them.",
+    abstract: "Install Starling in Kubernetes clusters, and connect them.",
     discussion: """
       Checks all clusters, applies Starling's objects, and detects addresses and DNS. It creates a ClusterSet, \
       or joins the one in your context file, and sends a test request between all clusters. A cluster gets two \
       peers if two of its nodes can run one. After a failure, or after a cluster has grown, run the same command \
-      again. It keeps the choices of an earlier install that no flag changes, and your edits of its objects.
+      again. It keeps the choices of an earlier install that no flag changes, and your edits of its objects. It \
+      upgrades a cluster that runs an earlier release.
 
       A cluster is known by the UID of its namespace kube-system. A name that another cluster has is refused: \
-      give another with --cluster, or free it with `starling replace`.
+      give another with --cluster, or free it with `starling cluster replace`.
 
       Example:
         starling install --context eu --context us
         starling install --context third                 # later: a third cluster
         starling install --context eu --plan             # print what would change
-        starling install --context eu --dry-run          # print the objects
+        starling install --context eu --print            # print the objects
+        starling install --print                         # those that all clusters get
 
       The images come from a registry, or from the folder that `deploy/release` made:
         starling install --context eu --context us --registry registry.example.org
@@ -29,7 +31,8 @@ struct Install: AsyncParsableCommand {
       """)
 
   @Option(
-    help: ArgumentHelp("A kubeconfig context, once for each cluster.", valueName: "name"))
+    help: ArgumentHelp("A kubeconfig context, once for each cluster.", valueName: "name"),
+    completion: .contexts)
   var context: [String] = []
 
   @Option(
@@ -69,12 +72,7 @@ struct Install: AsyncParsableCommand {
   @Option(help: ArgumentHelp("The slice that the clusters join.", valueName: "name"))
   var slice = "default"
 
-  @Flag(
-    help: "Print the objects and change nothing. Without --context: only the common objects.")
-  var dryRun = false
-
-  @Flag(help: "Print the plan and change nothing.")
-  var plan = false
+  @OptionGroup var printing: PrintOptions
 
   @Flag(help: "Go on although an edit is lost, a node is down or tunnels are lost.")
   var force = false
@@ -88,11 +86,10 @@ struct Install: AsyncParsableCommand {
   @OptionGroup var common: SessionOptions
 
   func validate() throws {
-    guard !context.isEmpty || dryRun else {
+    guard !context.isEmpty || printing.isPrinted else {
       throw ValidationError(
         "Name a cluster with --context; `kubectl config get-contexts` shows them.")
     }
-    guard !plan || !dryRun else { throw ValidationError("Give --plan or --dry-run, not both.") }
     guard address.isEmpty || context.count == 1 else {
       throw ValidationError("--address is for one --context.")
     }
@@ -114,7 +111,7 @@ struct Install: AsyncParsableCommand {
     request.choices.exposure = try platform.exposure()
     request.choices.platform = try platform.choices()
     (request.clusterSet, request.slice, request.force) = (name, slice, force)
-    request.mode = dryRun ? .showObjects : plan ? .showPlan : .install
+    request.mode = printing.isPrinted ? .showObjects : printing.plan ? .showPlan : .install
     (request.isEncrypted, request.isChecked) = (!noPassphrase, !noCheck)
     request.arguments = Array(CommandLine.arguments.drop { $0 != "install" }.dropFirst())
     var installation = Installation(try common.session(), request)
@@ -137,7 +134,9 @@ struct Uninstall: AsyncParsableCommand {
         starling uninstall --context us
       """)
 
-  @Option(help: ArgumentHelp("The kubeconfig context of the cluster.", valueName: "name"))
+  @Option(
+    help: ArgumentHelp("The kubeconfig context of the cluster.", valueName: "name"),
+    completion: .contexts)
   var context: String
 
   @Option(
@@ -148,8 +147,7 @@ struct Uninstall: AsyncParsableCommand {
   @Flag(help: "Continue if no other cluster is reachable. The cluster then stays admitted.")
   var force = false
 
-  @Flag(help: "Print the plan and change nothing.")
-  var plan = false
+  @OptionGroup var preview: PreviewOptions
 
   @Flag(name: [.customShort("y"), .long], help: "Do not ask for confirmation.")
   var yes = false
@@ -158,8 +156,8 @@ struct Uninstall: AsyncParsableCommand {
 
   func run() async throws {
     try await Removal(
-      try common.session(), context: context, cluster: cluster, force: force, isConfirmed: yes,
-      showsPlan: plan
+      try common.session(preview.kind()), context: context, cluster: cluster, force: force,
+      isConfirmed: yes
     ).run()
   }
 }

@@ -6,7 +6,7 @@ struct Key: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "key",
     abstract: "Create a key, or print its public half.",
-    subcommands: [New.self, Show.self])
+    shouldDisplay: false, subcommands: [New.self, Show.self])
 
   struct New: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -17,7 +17,7 @@ struct Key: AsyncParsableCommand {
         send that to the admin who grants you capabilities.
 
         Example:
-          starling key new --out ~/.config/starling/ana.key
+          starling trust key new --out ~/.config/starling/ana.key
         """)
 
     @Option(
@@ -44,10 +44,10 @@ struct Key: AsyncParsableCommand {
       abstract: "Print the public half of a key. It needs no passphrase.",
       discussion: """
         Example:
-          starling key show ~/.config/starling/ana.key
+          starling trust key show ~/.config/starling/ana.key
 
         Example, an Ed25519 key of OpenSSH, as Starling writes it:
-          starling key show ~/.ssh/id_ed25519.pub
+          starling trust key show ~/.ssh/id_ed25519.pub
         """)
 
     @Argument(

@@ -9,8 +9,8 @@ struct Label: AsyncParsableCommand {
       Traffic policies read the labels `zone` and `region`. An empty value removes a label.
 
       Example:
-        starling label eu-1 region=eu-central zone=eu-central-a
-      """)
+        starling cluster label eu-1 region=eu-central zone=eu-central-a
+      """, shouldDisplay: false)
 
   @Argument(
     help: "Name of the cluster.", completion: .names(.clusters), transform: TypedName.cluster)
@@ -18,10 +18,11 @@ struct Label: AsyncParsableCommand {
   @Argument(help: ArgumentHelp("The labels to set.", valueName: "name=value")) var labels:
     [LabelArgument]
   @OptionGroup var change: ChangeOptions
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
 
   func run() async throws {
-    let session = try common.session()
+    let session = try common.session(preview.kind(change.format))
     try await session.label(cluster: cluster, labels.byName(session), change.request())
   }
 }

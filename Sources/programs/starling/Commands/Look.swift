@@ -43,7 +43,7 @@ struct Members: AsyncParsableCommand {
     discussion: """
       Example:
         starling members -o wide
-      """)
+      """, shouldDisplay: false)
 
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions
@@ -66,7 +66,7 @@ struct Conflicts: AsyncParsableCommand {
 
       Example:
         starling conflicts
-      """)
+      """, shouldDisplay: false)
 
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions
@@ -83,7 +83,7 @@ struct Conflicts: AsyncParsableCommand {
 struct Explain: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "explain",
-    abstract: "Explain why a name, a slice, a tunnel or a spread works or fails.",
+    abstract: "Explain why a name, slice, tunnel or spread fails.",
     discussion: """
       Checks each step from the signed change to the packet. For a failed step it prints what to do. \
       For a name it then asks the name server and connects: from --from, else from this host if it is \

@@ -8,7 +8,7 @@ struct Plan: AsyncParsableCommand {
     discussion: """
       Example:
         starling plan -f blue.yaml
-      """)
+      """, shouldDisplay: false)
 
   @OptionGroup var manifests: ManifestOption
   @OptionGroup var common: CommonOptions

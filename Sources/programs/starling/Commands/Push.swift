@@ -9,8 +9,8 @@ struct Push: AsyncParsableCommand {
       It needs no key, because the files contain the signatures. Pushing a file again is safe.
 
       Example:
-        starling push blue.signed.yaml --wait
-      """)
+        starling trust push blue.signed.yaml --wait
+      """, shouldDisplay: false)
 
   @Argument(help: "Files of `kind: SignedChangeset`; - is standard input.", completion: .file())
   var files: [String]
@@ -21,11 +21,12 @@ struct Push: AsyncParsableCommand {
   @Option(help: ArgumentHelp("Time limit of --wait.", valueName: "duration"))
   var waitTimeout: DurationArgument = .seconds(30)
 
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions
 
   func run() async throws {
-    try await common.session().push(
+    try await common.session(preview.kind(output.output)).push(
       files, wait: wait ? waitTimeout.duration : nil, output.output)
   }
 }

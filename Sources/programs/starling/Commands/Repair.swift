@@ -5,7 +5,7 @@ import InstallerIO
 struct Repair: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "repair",
-    abstract: "Find and mend faults of the installation in a Kubernetes cluster.",
+    abstract: "Find and fix faults of a cluster's installation.",
     discussion: """
       Creates missing objects from the stored settings, restores rights and selectors, starts workloads that \
       were scaled to 0, and moves peers away from dead nodes. A cluster that has lost its namespace is admitted \
@@ -17,7 +17,9 @@ struct Repair: AsyncParsableCommand {
         starling repair --cluster eu-1 --plan
       """)
 
-  @Option(help: ArgumentHelp("The kubeconfig context of the cluster.", valueName: "name"))
+  @Option(
+    help: ArgumentHelp("The kubeconfig context of the cluster.", valueName: "name"),
+    completion: .contexts)
   var context: String?
 
   @Option(
@@ -30,8 +32,7 @@ struct Repair: AsyncParsableCommand {
     help: "Also restore the fields that you have changed or removed. Those that you added stay.")
   var dropEdits = false
 
-  @Flag(help: "Print the faults and the plan, and change nothing.")
-  var plan = false
+  @OptionGroup var preview: PreviewOptions
 
   @Flag(name: [.customShort("y"), .long], help: "Do not ask for confirmation.")
   var yes = false
@@ -47,7 +48,7 @@ struct Repair: AsyncParsableCommand {
   func run() async throws {
     if let cluster { try ArgumentRules.check(name: cluster, "the cluster's name") }
     var request = ClusterRepair.Request(context: context, cluster: cluster)
-    (request.dropsEdits, request.showsPlan, request.isConfirmed) = (dropEdits, plan, yes)
-    try await ClusterRepair(try common.session(), request).run()
+    (request.dropsEdits, request.isConfirmed) = (dropEdits, yes)
+    try await ClusterRepair(try common.session(preview.kind()), request).run()
   }
 }

@@ -13,13 +13,13 @@ struct Replace: AsyncParsableCommand {
       Start the new peer with an empty data directory.
 
       Example, on your machine, then beside the new peer:
-        starling replace eu-1 > eu-1.token
-        starling join @eu-1.token
+        starling cluster replace eu-1 > eu-1.token
+        starling cluster join @eu-1.token
 
       In Kubernetes, `starling install` needs no token:
-        starling replace eu-1
+        starling cluster replace eu-1
         starling install --context eu --cluster eu-1
-      """)
+      """, shouldDisplay: false)
 
   @Argument(
     help: "The cluster's name.", completion: .names(.clusters), transform: TypedName.cluster)
@@ -33,10 +33,11 @@ struct Replace: AsyncParsableCommand {
   )
   var yes = false
 
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
 
   func run() async throws {
-    let session = try common.session()
+    let session = try common.session(preview.kind(token.output))
     var request = token.request(for: cluster)
     request.replacesPeers = true
     if let out = token.out { try TextFile.checkIsNew(out) }

@@ -11,14 +11,14 @@ struct Revoke: AsyncParsableCommand {
       under it.
 
       Example, a colleague leaves, and all changes stay:
-        starling revoke 5f0c1a --keep all
+        starling trust revoke 5f0c1a --keep all
 
       Example, a stolen key, of which two changes are known to be good:
-        starling revoke 5f0c1a --keep 3f2a91c0 --keep 77b0de12
+        starling trust revoke 5f0c1a --keep 3f2a91c0 --keep 77b0de12
 
       Example, a cluster's peer; its cluster leaves every slice at once:
-        starling revoke 9d44e0 --keep none
-      """)
+        starling trust revoke 9d44e0 --keep none
+      """, shouldDisplay: false)
 
   @Argument(
     help: ArgumentHelp(
@@ -48,6 +48,7 @@ struct Revoke: AsyncParsableCommand {
 
   @OptionGroup var absence: AbsenceOption
   @OptionGroup var under: UnderOption
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions
 
@@ -76,7 +77,7 @@ struct Revoke: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let session = try common.session()
+    let session = try common.session(preview.kind(output.output))
     try await session.withPeer { client in
       let state = try await session.signingState(client)
       if absence.ignoreNotFound, GrantLookup.isRevoked(subject, in: state.grants) {

@@ -11,11 +11,11 @@ struct Rollback: AsyncParsableCommand {
       ClusterSet stay out, and drains stay as they are.
 
       Example:
-        starling rollback blue --wait
+        starling slice rollback blue --wait
 
       Example, to correct the previous version or keep it in Git:
-        starling rollback blue --print > blue.yaml
-      """)
+        starling slice rollback blue --print > blue.yaml
+      """, shouldDisplay: false)
 
   @Argument(
     help: ArgumentHelp("Name of the slice; also slice/NAME or slice NAME.", valueName: "slice"),
@@ -27,17 +27,15 @@ struct Rollback: AsyncParsableCommand {
     completion: .names(.slices))
   var second: String?
 
-  @Flag(
-    name: .customLong("print"),
-    help: "Print the previous version as a manifest. Nothing is signed or sent.")
-  var isPrinted = false
-
   @OptionGroup var change: ChangeOptions
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
 
   func run() async throws {
-    let (name, session) = (try slice(), try common.session())
-    if isPrinted {
+    let (name, session) = (
+      try slice(), try common.session(preview.plan ? .plan(change.format) : nil)
+    )
+    if preview.isPrinted {
       let text = try await session.previousVersion(ofSlice: name)
       session.print("\(lines: text)")
     } else {

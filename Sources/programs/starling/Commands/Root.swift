@@ -6,7 +6,7 @@ import Base
 struct Root: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "root",
-    abstract: "Replace the root keys.", subcommands: [Rotate.self])
+    abstract: "Replace the root keys.", shouldDisplay: false, subcommands: [Rotate.self])
 
   struct Rotate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -14,20 +14,20 @@ struct Root: AsyncParsableCommand {
       abstract: "Replace the root keys with the next root keys, and create new next root keys.",
       discussion: """
         Use it after the theft of a root key, or as an exercise. Bring the next root key, which \
-        `starling init` created, from its offline storage. The command lists the changes in effect \
+        `starling trust init` created, from its offline storage. The command lists the changes in effect \
         under the present root and keeps them, except those that you drop: they and all changes \
         under them become void. Drop what the thief signed: clusters that he revoked come back. A \
         thief can sign with any date, so look through the list.
 
         Example:
-          starling root rotate --new-key /media/usb/root-2.key
+          starling trust root rotate --new-key /media/usb/root-2.key
 
         Example, the root key was stolen yesterday:
-          starling root rotate --new-key /media/usb/root-2.key \\
+          starling trust root rotate --new-key /media/usb/root-2.key \\
             --drop-since 1d --drop 3f2a91c0
 
         Example, two of three root holders have to sign:
-          starling root rotate --new-key /media/usb/root-2.key \\
+          starling trust root rotate --new-key /media/usb/root-2.key \\
             --next-root-key a1b2... --next-root-key c3d4... --out root.signed.yaml
         """)
 
@@ -93,11 +93,12 @@ struct Root: AsyncParsableCommand {
         valueName: "file"), completion: .file())
     var out: String?
 
+    @OptionGroup var preview: PreviewOptions
     @OptionGroup var common: CommonOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-      let session = try common.session()
+      let session = try common.session(preview.kind(output.output))
       let since = dropSince.map { age in
         APITime(
           milliseconds: session.now.milliseconds - min(age.milliseconds, session.now.milliseconds))

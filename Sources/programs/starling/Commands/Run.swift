@@ -10,8 +10,8 @@ struct Backup: AsyncParsableCommand {
       The file contains every signed changeset and no private keys.
 
       Example:
-        starling backup eu-1.backup
-      """)
+        starling cluster backup eu-1.backup
+      """, shouldDisplay: false)
 
   @Argument(help: "The new file.", completion: .file())
   var file: String
@@ -34,8 +34,8 @@ struct Restore: ParsableCommand {
       backup. A host gets the backup's exports. The backup of another cluster is refused.
 
       Example:
-        starling restore eu-1.backup --data-dir /var/lib/starling
-      """)
+        starling cluster restore eu-1.backup --data-dir /var/lib/starling
+      """, shouldDisplay: false)
 
   @Argument(help: "The backup file.", completion: .file())
   var file: String
@@ -47,10 +47,11 @@ struct Restore: ParsableCommand {
   @Flag(name: [.customShort("y"), .long], help: "Skip the confirmation prompt.")
   var yes = false
 
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
 
   func run() throws {
-    let session = try common.session()
+    let session = try common.session(preview.kind())
     try session.confirm("Replace the store in \(dataDir)?", isConfirmed: yes, isOptional: true)
     try session.restore(from: file, to: dataDir)
     session.note("restored; start starlingd again")
@@ -60,7 +61,8 @@ struct Restore: ParsableCommand {
 struct ContextCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "context", abstract: "Show or change the default peer, key and ClusterSet.",
-    subcommands: [Show.self, Set.self, Pin.self, Restore.self], defaultSubcommand: Show.self)
+    shouldDisplay: false, subcommands: [Show.self, Set.self, Pin.self, Restore.self],
+    defaultSubcommand: Show.self)
 
   struct Show: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -81,7 +83,7 @@ struct ContextCommand: AsyncParsableCommand {
       abstract: "Save --peer, --key and --ca in the context file.",
       discussion: """
         Example:
-          starling context set --peer unix:///var/lib/starling/api.sock
+          starling trust context set --peer unix:///var/lib/starling/api.sock
         """)
 
     @OptionGroup var common: CommonOptions
@@ -106,8 +108,8 @@ struct ContextCommand: AsyncParsableCommand {
         or https:// with --ca). Run the command again after you add clusters.
 
         Example:
-          starling context pin --peer unix:///var/lib/starling/api.sock
-          starling context pin --peer https://eu-1.example.org:7443
+          starling trust context pin --peer unix:///var/lib/starling/api.sock
+          starling trust context pin --peer https://eu-1.example.org:7443
         """)
 
     @OptionGroup var common: CommonOptions
@@ -131,11 +133,13 @@ struct ContextCommand: AsyncParsableCommand {
         clusters' CAs and the contexts.
 
         Example:
-          starling context restore --key root.key --context eu --context us
-          starling context restore --key root.key --peer https://eu-1.example.org:7443
+          starling trust context restore --key root.key --context eu --context us
+          starling trust context restore --key root.key --peer https://eu-1.example.org:7443
         """)
 
-    @Option(help: ArgumentHelp("A kubeconfig context, once for each cluster.", valueName: "name"))
+    @Option(
+      help: ArgumentHelp("A kubeconfig context, once for each cluster.", valueName: "name"),
+      completion: .contexts)
     var context: [String] = []
 
     @Option(
@@ -194,7 +198,7 @@ struct Completion: ParsableCommand {
 struct Version: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "version",
-    abstract: "Print the release of this program, and of the peer if it answers.")
+    abstract: "Print the release of this binary and of the peer.")
 
   @OptionGroup var common: CommonOptions
   @OptionGroup var output: OutputOptions

@@ -6,13 +6,13 @@ struct Sign: AsyncParsableCommand {
     commandName: "sign",
     abstract: "Sign manifests and write the change to a file instead of sending it.",
     discussion: """
-      The file is a `kind: SignedChangeset` document. Submit it to any one cluster with `starling \
+      The file is a `kind: SignedChangeset` document. Submit it to any one cluster with `starling trust \
       push`, kubectl or Git; the sender needs no permission, because the file is signed. The \
       command reads only the current state from the peer.
 
       Example:
-        starling sign -f blue.yaml --out blue.signed.yaml
-      """)
+        starling trust sign -f blue.yaml --out blue.signed.yaml
+      """, shouldDisplay: false)
 
   @OptionGroup var manifests: ManifestOption
 

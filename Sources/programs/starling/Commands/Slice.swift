@@ -7,8 +7,11 @@ import Slices
 struct Slice: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "slice",
-    abstract: "Create a slice, or change its members.",
-    subcommands: [CreateSlice.self, JoinSlice.self, LeaveSlice.self, GrowSlice.self])
+    abstract: "Create and change slices.",
+    subcommands: [
+      CreateSlice.self, JoinSlice.self, LeaveSlice.self, GrowSlice.self, EditSlice.self,
+      Shown<Rollback>.self, Shown<Import>.self,
+    ])
 
   struct CreateSlice: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -46,13 +49,13 @@ struct Slice: AsyncParsableCommand {
       transform: IPPrefix.init(typed:))
     var cidr: IPPrefix?
 
-    @OptionGroup var printing: PrintOption
+    @OptionGroup var printing: PrintOptions
     @OptionGroup var change: ChangeOptions
     @OptionGroup var clusters: ContextOptions
 
     func run() async throws {
       try ArgumentRules.check(name: slice, "the slice's name")
-      var creation = SliceCreation(slice, try clusters.session())
+      var creation = SliceCreation(slice, try clusters.session(printing.kind(change.format)))
       (creation.clusters, creation.contexts) = (cluster, clusters.contexts)
       (creation.namespaces, creation.cidr) = (namespace, cidr)
       try await printing.isPrinted ? creation.print() : creation.run(change.request())
@@ -77,6 +80,7 @@ struct Slice: AsyncParsableCommand {
     var cluster: String
 
     @Option(
+      name: .shortAndLong,
       help: ArgumentHelp(
         "A namespace of the cluster to include, or * for all. May be given several times.",
         valueName: "name"))
@@ -94,15 +98,24 @@ struct Slice: AsyncParsableCommand {
     var block: Int?
 
     @OptionGroup var change: ChangeOptions
+    @OptionGroup var preview: PreviewOptions
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
       let membership = SliceMembership(
         cluster: cluster, namespaces: namespace.isEmpty ? nil : namespace,
         gateway: gateway?.exposure, replicas: replicas, block: block)
-      try await common.session().change(change.request()) { snapshot throws(AdminError) in
-        try SliceWork.join(slice, membership, snapshot)
+      let session = try common.session(preview.kind(change.format))
+      var hasNamespaces = true
+      try await session.change(change.request()) { snapshot throws(AdminError) in
+        let members = try SliceWork.manifest(slice, snapshot).members
+        hasNamespaces = !namespace.isEmpty || members.contains { $0.cluster == cluster }
+        return try SliceWork.join(slice, membership, snapshot)
       }
+      guard !hasNamespaces else { return }
+      session.note(
+        "warning: \(cluster) has no namespace in slice \(slice), so it cannot export. To give it all: starling slice join \(slice) \(cluster) --namespace '*'"
+      )
     }
   }
 
@@ -121,10 +134,12 @@ struct Slice: AsyncParsableCommand {
     var cluster: String
     @OptionGroup var absence: AbsenceOption
     @OptionGroup var change: ChangeOptions
+    @OptionGroup var preview: PreviewOptions
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
-      try await common.session().change(change.request()) { snapshot throws(AdminError) in
+      try await common.session(preview.kind(change.format)).change(change.request()) {
+        snapshot throws(AdminError) in
         try SliceWork.leave(slice, cluster, snapshot, ignoresAbsent: absence.ignoreNotFound)
       }
     }
@@ -146,12 +161,30 @@ struct Slice: AsyncParsableCommand {
       help: "Name of the cluster.", completion: .names(.clusters), transform: TypedName.cluster)
     var cluster: String
     @OptionGroup var change: ChangeOptions
+    @OptionGroup var preview: PreviewOptions
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
-      try await common.session().change(change.request()) { snapshot throws(AdminError) in
+      try await common.session(preview.kind(change.format)).change(change.request()) {
+        snapshot throws(AdminError) in
         try SliceWork.grow(slice, cluster, snapshot)
       }
+    }
+  }
+
+  struct EditSlice: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "edit", abstract: Edit.configuration.abstract,
+      discussion: Edit.configuration.discussion)
+
+    @Argument(help: "Name of the slice.", completion: .names(.slices), transform: TypedName.slice)
+    var slice: String
+    @OptionGroup var change: ChangeOptions
+    @OptionGroup var preview: PreviewOptions
+    @OptionGroup var common: CommonOptions
+
+    func run() async throws {
+      try await Edit.edit(slice, change, try common.session(preview.kind(change.format)))
     }
   }
 }

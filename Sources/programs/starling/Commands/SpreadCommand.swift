@@ -70,7 +70,7 @@ struct SpreadCommand: AsyncParsableCommand {
     completion: .names(.slices), transform: TypedName.slice)
   var slice: String?
 
-  @OptionGroup var printing: PrintOption
+  @OptionGroup var printing: PrintOptions
   @OptionGroup var change: ChangeOptions
   @OptionGroup var clusters: ContextOptions
 
@@ -88,7 +88,8 @@ struct SpreadCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    var spread = SpreadChange(try deployment.read(), try clusters.session())
+    var spread = SpreadChange(
+      try deployment.read(), try clusters.session(printing.kind(change.format)))
     (spread.slice, spread.replicas, spread.preferred, spread.minimum) = (
       slice, replicas, prefer, min
     )

@@ -40,10 +40,11 @@ struct Switch: AsyncParsableCommand {
   var slice: String?
 
   @OptionGroup var signing: SigningOptions
+  @OptionGroup var preview: PreviewOptions
   @OptionGroup var common: CommonOptions
 
   func run() async throws {
-    var change = PrimarySwitch(try service.read(), to: to, try common.session())
+    var change = PrimarySwitch(try service.read(), to: to, try common.session(preview.kind()))
     (change.slice, change.timeout) = (slice, timeout.duration)
     (change.pauses, change.isForced) = (pause, force)
     try await change.run(signing.request)

@@ -5,7 +5,8 @@ import Wire
 struct Token: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "token",
-    abstract: "Create join tokens, and seal them.", subcommands: [Create.self, Seal.self])
+    abstract: "Create join tokens, and seal them.", shouldDisplay: false,
+    subcommands: [Create.self, Seal.self])
 
   struct Create: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -17,20 +18,20 @@ struct Token: AsyncParsableCommand {
         refused. One admitted peer, the token's sponsor, decides this, so its cluster has to be \
         reachable during the join. The next change that an admin signs seals the token.
 
-        The first token of a ClusterSet holds no secret: `starling admit` admits its peer. So does \
+        The first token of a ClusterSet holds no secret: `starling cluster admit` admits its peer. So does \
         the next `token create` or `apply` that reaches this peer on its Unix socket, while the token \
         is valid. Tokens with --seed that you create before then become valid with it.
 
         Example:
-          starling token create --cluster eu-1 --label tier=edge \\
+          starling trust token create --cluster eu-1 --label tier=edge \\
             --location 50.11,8.68 > eu-1.token
 
         Example, for the two peers of a Kubernetes cluster:
-          starling token create --cluster eu-1 --peers 2 --out eu-1.token
+          starling trust token create --cluster eu-1 --peers 2 --out eu-1.token
 
-        Example, wait for the peer, compare its fingerprint with the one that `starling join` \
+        Example, wait for the peer, compare its fingerprint with the one that `starling cluster join` \
         shows there, and seal the token:
-          starling token create --cluster eu-1 --wait --out eu-1.token
+          starling trust token create --cluster eu-1 --wait --out eu-1.token
         """)
 
     @Option(help: "The cluster's name, a DNS label.")
@@ -62,6 +63,7 @@ struct Token: AsyncParsableCommand {
     @Flag(name: [.customShort("y"), .long], help: "Skip the confirmation prompt.")
     var yes = false
 
+    @OptionGroup var preview: PreviewOptions
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
@@ -69,7 +71,7 @@ struct Token: AsyncParsableCommand {
     }
 
     func run() async throws {
-      let session = try common.session()
+      let session = try common.session(preview.kind(token.output))
       var request = token.request(for: cluster)
       request.labels = label.byName(session)
       request.location = location.map { ($0.latitude, $0.longitude) }
@@ -99,10 +101,10 @@ struct Token: AsyncParsableCommand {
         with the one that `starling status` shows beside the right peer, and keep that.
 
         Example, all tokens that were used or have expired, as after the upgrade from release 0.1.0:
-          starling token seal --all
+          starling trust token seal --all
 
         Example, one of several peers:
-          starling token seal 3f2a91c0 --keep 77b0de12
+          starling trust token seal 3f2a91c0 --keep 77b0de12
         """)
 
     @Argument(
@@ -122,6 +124,7 @@ struct Token: AsyncParsableCommand {
     @Flag(name: [.customShort("y"), .long], help: "Skip the confirmation prompt.")
     var yes = false
 
+    @OptionGroup var preview: PreviewOptions
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
@@ -132,7 +135,7 @@ struct Token: AsyncParsableCommand {
     }
 
     func run() async throws {
-      let session = try common.session()
+      let session = try common.session(preview.kind())
       try await session.withPeer { client in
         guard let grant else {
           return try await session.sealAllTokens(isConfirmed: yes, client)

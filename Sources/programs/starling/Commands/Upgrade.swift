@@ -6,7 +6,7 @@ import InstallerIO
 struct Upgrade: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "upgrade",
-    abstract: "Upgrade Kubernetes clusters to this release, one after the other.",
+    abstract: "Upgrade clusters to this release, one after the other.",
     discussion: """
       Replaces the node agents, the peers, and then one gateway at a time. If a new Pod cannot run, or the \
       tunnels to another cluster are lost for 30 s, it restores the previous release and stops. It refuses \
@@ -20,7 +20,9 @@ struct Upgrade: AsyncParsableCommand {
         starling upgrade --context eu --rollback
       """)
 
-  @Option(help: ArgumentHelp("A kubeconfig context, once for each cluster.", valueName: "name"))
+  @Option(
+    help: ArgumentHelp("A kubeconfig context, once for each cluster.", valueName: "name"),
+    completion: .contexts)
   var context: [String]
 
   @Flag(help: "Restore the release that the last upgrade replaced.")
@@ -32,8 +34,7 @@ struct Upgrade: AsyncParsableCommand {
   )
   var force = false
 
-  @Flag(help: "Print the plan and change nothing.")
-  var plan = false
+  @OptionGroup var preview: PreviewOptions
 
   @Flag(help: "Ask for the key's passphrase, to admit a second peer or to revoke it in a rollback.")
   var askPassphrase = false
@@ -50,9 +51,10 @@ struct Upgrade: AsyncParsableCommand {
 
   func run() async throws {
     try await ClusterUpgrade(
-      try common.session(), contexts: context, to: rollback ? .previous : .release(images.source),
+      try common.session(preview.kind()), contexts: context,
+      to: rollback ? .previous : .release(images.source),
       force: force, mayPrompt: askPassphrase,
       arguments: Array(CommandLine.arguments.drop { $0 != "upgrade" }.dropFirst())
-    ).run(showsPlan: plan)
+    ).run()
   }
 }

@@ -27,6 +27,8 @@ struct ChangeOptions: ParsableArguments {
   @OptionGroup var under: UnderOption
   @OptionGroup var output: OutputOptions
 
+  var format: OutputFormat { output.output }
+
   func request(bases: [String: String] = [:]) -> ChangeRequest {
     ChangeRequest(
       message: message, under: under.under?.digest, wait: wait ? waitTimeout.duration : nil,

@@ -23,7 +23,7 @@ struct CommonOptions: ParsableArguments, SessionFlags {
   @Option(
     help: ArgumentHelp(
       "Talk to the peer of this kubeconfig context's cluster, through its API server.",
-      valueName: "name"))
+      valueName: "name"), completion: .contexts)
   var context: String?
 
   func validate() throws {
@@ -32,8 +32,8 @@ struct CommonOptions: ParsableArguments, SessionFlags {
     }
   }
 
-  func session() throws -> AdminSession {
-    try session(of: context)
+  func session(_ preview: Preview? = nil) throws -> AdminSession {
+    try session(of: context, preview)
   }
 }
 
@@ -47,6 +47,8 @@ struct SessionOptions: ParsableArguments, SessionFlags {
   @Option(help: .config, completion: .file()) var config: String?
   @Option(help: .requestTimeout) var requestTimeout: DurationArgument = Self.defaultTimeout
   @Flag(help: .noColor) var noColor = false
+
+  func session(_ preview: Preview? = nil) throws -> AdminSession { try session(of: nil, preview) }
 }
 
 extension ArgumentHelp {
@@ -68,11 +70,11 @@ extension ArgumentHelp {
   }
   fileprivate static var ca: Self {
     Self(
-      "CA certificates (PEM) for https://: the clusters' own, as `starling context pin` writes "
+      "CA certificates (PEM) for https://: the clusters' own, as `starling trust context pin` writes "
         + "them. No other CA is trusted, and the host name is not compared.", valueName: "file")
   }
   fileprivate static var config: Self {
-    Self("The context file; see `starling context`.", valueName: "file")
+    Self("The context file; see `starling trust context`.", valueName: "file")
   }
   fileprivate static var requestTimeout: Self {
     Self("Time limit for an answer of the peer.", valueName: "duration")
@@ -97,13 +99,12 @@ extension SessionFlags {
   fileprivate static var defaultTimeout: DurationArgument { .seconds(10) }
 
   /// - Parameter cluster: a context of the kubeconfig; `nil`: none is meant.
-  func session(of cluster: String? = nil) throws -> AdminSession {
-    try AdminSession(
-      AdminSession.Options(
-        config: config, peer: peer, cluster: cluster, kubeconfig: kubeconfig, key: key, ca: ca,
-        passphraseFile: passphraseFile,
-        timeout: requestTimeout.duration, isColourWanted: !noColor),
-      environment: Surroundings.environment)
+  func session(of cluster: String?, _ preview: Preview? = nil) throws -> AdminSession {
+    var options = AdminSession.Options(
+      config: config, peer: peer, cluster: cluster, kubeconfig: kubeconfig, key: key, ca: ca,
+      passphraseFile: passphraseFile, timeout: requestTimeout.duration, isColourWanted: !noColor)
+    options.preview = preview
+    return try AdminSession(options, environment: Surroundings.environment)
   }
 }
 

@@ -9,7 +9,7 @@ struct ContextOptions: ParsableArguments {
     name: .customLong("context"),
     help: ArgumentHelp(
       "A kubeconfig context whose cluster the command changes, with your rights there. May be given several times.",
-      valueName: "name"))
+      valueName: "name"), completion: .contexts)
   var contexts: [String] = []
 
   @OptionGroup var own: SessionOptions
@@ -20,7 +20,9 @@ struct ContextOptions: ParsableArguments {
     }
   }
 
-  func session() throws -> AdminSession { try own.session(of: contexts.first) }
+  func session(_ preview: Preview? = nil) throws -> AdminSession {
+    try own.session(of: contexts.first, preview)
+  }
 
   /// Returns the contexts that were given, or else that of the peer which commands ask; none for a host.
   func contexts(of session: AdminSession) throws -> [String] {
@@ -31,18 +33,12 @@ struct ContextOptions: ParsableArguments {
   }
 }
 
-struct PrintOption: ParsableArguments {
-  @Flag(
-    name: [.customLong("print"), .customLong("dry-run")],
-    help: "Print the YAML instead. Nothing is changed.")
-  var isPrinted = false
-}
-
 /// A service or a Deployment, as `shop/web` or as kubectl takes it.
 struct NamespacedArguments: ParsableArguments {
   @Argument(
     help: ArgumentHelp(
-      "The namespace and the name, or the name with --namespace.", valueName: "namespace/name"))
+      "The namespace and the name, or the name with --namespace.", valueName: "namespace/name"),
+    completion: .names(.services))
   var name: String
 
   @Option(name: .shortAndLong, help: ArgumentHelp("The namespace.", valueName: "name"))

@@ -8,8 +8,9 @@ enum Habits {
   private static let synonyms: [[String]: [String]] = [
     ["create", "slice"]: ["slice", "create"], ["create", "token"]: ["token", "create"],
     ["slice", "list"]: ["get", "slices"], ["slice", "get"]: ["get", "slices"],
-    ["slice", "delete"]: ["delete", "slice"], ["slice", "edit"]: ["edit", "slice"],
+    ["slice", "delete"]: ["delete", "slice"],
     ["slice", "describe"]: ["describe", "slice"], ["token", "list"]: ["get", "tokens"],
+    ["cluster", "list"]: ["get", "clusters"], ["cluster", "delete"]: ["delete", "cluster"],
   ]
 
   /// Words whose meaning another command has, although they are not spelled alike.
@@ -18,8 +19,9 @@ enum Habits {
     "create": "slice create",
     "list": "get", "ls": "get", "show": "describe", "remove": "delete", "rm": "delete",
     "cordon": "drain",
-    "uncordon": "undrain", "start": "setup", "up": "setup", "peers": "members", "events": "log",
-    "config": "context", "undo": "rollback",
+    "uncordon": "undrain", "start": "up", "stop": "down", "leave": "down", "peers": "get members",
+    "events": "log", "config": "trust context", "undo": "slice rollback",
+    "bootstrap": "cluster bootstrap",
   ]
 
   /// The options that kubectl also takes before its command. Each has a value.
@@ -79,9 +81,11 @@ enum Habits {
       let names = all.filter { $0.configuration.shouldDisplay }.compactMap {
         $0.configuration.commandName
       }
+      let places = path.isEmpty ? Help.places : [:]
+      let listed = Listing.Kind(loosely: word).map { "get \($0.rawValue)" }
+      let spelled = NameRules.nearest(to: word, among: names + places.keys.sorted())
       let near =
-        (path.isEmpty ? relatives[word] : nil) ?? NameRules.nearest(to: word, among: names)
-        ?? (path.isEmpty ? Listing.Kind(loosely: word).map { "get \($0.rawValue)" } : nil)
+        (path.isEmpty ? relatives[word] ?? listed : nil) ?? spelled.map { places[$0] ?? $0 }
         ?? names.first { word.count > 2 && $0.hasPrefix(word) }
       let parent = (["starling"] + path).joined(separator: " ")
       return .usage(

@@ -27,6 +27,10 @@ struct ImageOptions: ParsableArguments {
     guard from == nil || registry == nil else {
       throw ValidationError("Give either --from or --registry.")
     }
+    try Self.check(registry: registry, tag: tag)
+  }
+
+  static func check(registry: String?, tag: String?) throws {
     if let registry,
       registry.hasSuffix("/") || registry.contains("//") || registry.contains(where: \.isWhitespace)
     {

@@ -68,6 +68,15 @@ extension CompletionKind {
     }
   }
 
+  /// A shell expands what it gets, so names with its special characters are left out.
+  static var contexts: CompletionKind {
+    .custom { words, _, _ in
+      let file = zip(words, words.dropFirst()).first { $0.0 == "--kubeconfig" }?.1
+      return KubernetesPeer.contexts(kubeconfig: file, environment: Surroundings.environment)
+        .filter { $0.allSatisfy { $0.isLetter || $0.isNumber || "-./_:@".contains($0) } }
+    }
+  }
+
   static var serviceNames: CompletionKind {
     .custom { words, _, _ in
       list(.services, words).map {
