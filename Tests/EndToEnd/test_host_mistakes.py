@@ -28,7 +28,12 @@ def test_a_first_host_by_mistake_goes_down_and_joins(shared):
     assert "starling down" in host.run(f"starling up {token}", 1)
     host.run("starling down --yes")
     assert "incomplete" in host.run(f"starling up {token[:-40]}", 2)
-    host.run(f"starling up \"'{token}'\"")
+    thief = lan.host("thief")
+    thief.run(f"starling up {token}")
+    fingerprint = re.search(r"(\w{4}-){7}\w{4}", host.run(f"starling up {token}", 1).partition("refused")[2])[0]
+    eu.run(f"starling trust revoke {fingerprint} --keep none --yes")
+    thief.run("starling down --yes")
+    host.run(f"starling up \"'{eu.invite(host)}'\"")
     assert host.run(CURL) == "eu-1"
     host.run("starling down --yes")
     eu.run("starling delete cluster wrong --force --yes")
@@ -91,7 +96,7 @@ def test_mistakes_of_an_export_are_not_reported_as_success(shared):
     us.run("starling unexport shop/web")
 
     us.run("starling export shop/any --port 8081 --address 0.0.0.0")
-    eventually(lambda: eu.attempt("curl -fsm 2 any.shop.svc.slice.local:8081").stdout == "us-1", 20, "the wildcard's server")
+    eventually(lambda: eu.attempt("curl -fsm 2 any.shop.svc.slice.local:8081").stdout == "us-1", 20, "a call")
     assert "8081/tcp is no longer exported" in us.run("starling export shop/any --port 80:8081")
     us.run("starling unexport shop/any")
 
@@ -122,11 +127,14 @@ def test_every_preview_changes_nothing(shared):
             "spread shop/web --replicas 2", "drain us-1", "drain eu-1 --service shop/web", "rebalance shop/web",
             "apply -f green.yaml", "delete slice default --force", "delete cluster us-1 --force",
             "slice create green -n pay", "slice join default us-1 -n pay", "slice leave default us-1",
-            "slice grow default us-1", "slice rollback default", "cluster label us-1 zone=a", f"cluster admit ap-1 {key}",
+            "slice grow default us-1", "slice rollback default", "cluster label us-1 zone=a",
+            f"cluster admit ap-1 {key}",
             "cluster replace us-1", f"trust grant {key} --capability read", "trust token create --cluster ap-1",
-            "trust root rotate", "trust push signed.yaml"):
+            "trust root rotate", "trust push signed.yaml", "trust revoke cluster/us-1 --keep none"):
         plan, manifest = (eu.attempt(f"starling {line} {flag}") for flag in ("--plan", "--print"))
         assert (plan.returncode, manifest.returncode) == (0, 0), (line, plan.stderr, manifest.stderr)
         assert plan.stdout.strip() and plan.stdout != manifest.stdout, line
         assert {type(document) for document in yaml.safe_load_all(manifest.stdout)} == {dict}, (line, manifest.stdout)
+    eu.run("starling invite ap-1 --out /nonexistent/token", 1)
+    eu.run(f"starling up --cidr 172.27.0.0/16 --advertise {eu.address}:7946", 2)
     assert everything() == before

@@ -67,6 +67,17 @@ def test_down_with_a_key_leaves_the_clusterset_and_keeps_the_key(lan):
     eventually(lambda: us.attempt(CURL).stdout == "eu-1", 20, "the export of the host that has returned")
 
 
+def test_the_last_host_ends_its_clusterset_and_begins_another(lan):
+    """The same ClusterSet would begin without its revocations."""
+    host, seen = lan.host("eu-1"), set()
+    for _ in range(3):
+        host.run("starling up --no-passphrase")
+        seen.add(host.run("starling status -o jsonpath={.clusterSet.id}"))
+        assert "end the ClusterSet" in host.run("starling down --plan")
+        host.run("starling down --yes")
+    assert len(seen) == len(list((host.root / "root").rglob("root.key"))) == 3
+
+
 def test_outside_names_resolve_for_every_client_also_while_the_peer_is_stopped(lan):
     host = lan.host("eu-1")
     host.resolv_conf.write_text(host.resolv_conf.read_text() + "options rotate ndots:2\n")

@@ -1,4 +1,4 @@
-"""Hosts as the Debian package leaves them, each with its own /etc, /run, /var/lib and home. A script replaces systemd."""
+"""Hosts with the Debian package, each with its own /etc, /run, /var/lib and home. A script replaces systemd."""
 
 import contextlib
 import os
@@ -57,7 +57,8 @@ class Host:
 
     def attempt(self, line):
         return subprocess.run(
-            self.command(line), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120 * clusters.PATIENCE)
+            self.command(line), stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
+            timeout=120 * clusters.PATIENCE)
 
     def run(self, line, status=0):
         """Returns the standard output and then the standard error."""
@@ -68,7 +69,8 @@ class Host:
     def typed(self, line):
         """Runs a command in a terminal, and returns its output and its prompts, which it answers."""
         ours, theirs = pty.openpty()
-        process = subprocess.Popen(["setsid", "--ctty", "--wait", *self.command(line)], stdin=theirs, stdout=theirs, stderr=theirs)
+        process = subprocess.Popen(
+            ["setsid", "--ctty", "--wait", *self.command(line)], stdin=theirs, stdout=theirs, stderr=theirs)
         self.lab.processes.append(process)
         os.close(theirs)
         output, prompts, seen = "", [], 0

@@ -16,7 +16,7 @@ package struct HostResolver: Sendable {
   private static let list = "/etc/resolv.conf"
   private static let dropIn = "/etc/systemd/resolved.conf.d/starling.conf"
   private static let byHand: TerminalText =
-    "Run `starling up` with --no-resolver, and let your resolver forward the zones: see docs/guides/resolvers.md."
+    "Run the same command with --no-resolver, or `setup` without --resolver, and let your resolver forward the zones: see docs/guides/resolvers.md."
 
   /// - Parameter zones: those of the ClusterSet; empty if they are not known yet.
   package init(servers: [IPEndpoint], zones: [String]) {
@@ -45,7 +45,7 @@ package struct HostResolver: Sendable {
     guard let server else {
       throw AdminError(
         .failed, "the peer has no name server",
-        fix: "Give it one: starling up --dns-listen 127.0.0.1:53")
+        fix: "Run the same command with --dns-listen 127.0.0.1:53.")
     }
     if Self.usesResolved {
       if !Self.hasOwnDropIn { try await checkLinksHaveServers(beside: server) }
@@ -118,7 +118,7 @@ package struct HostResolver: Sendable {
         .failed,
         "systemd-resolved has global name servers, or none on a link, so other names could fail; nothing was changed",
         fix:
-          "Give a link your name servers instead; `resolvectl dns` shows them. Or run `starling up` with --no-resolver. See docs/guides/resolvers.md#systemd-resolved."
+          "Give a link your name servers instead; `resolvectl dns` shows them. Or run the same command with --no-resolver. See docs/guides/resolvers.md#systemd-resolved."
       )
     }
   }

@@ -42,7 +42,11 @@ enum SilenceCause: String {
         "The peer runs. Allow TCP and UDP between it and the asked peer, and check the load of both.",
         ""
       )
-    case .stopped: ("Start the peer.", "systemctl start starlingd")
+    case .stopped:
+      (
+        "Start the peer. If the host has left with `starling down`, remove it with `starling delete cluster \(cluster) --force`.",
+        "systemctl start starlingd"
+      )
     case .notAnswering:
       (
         "Check the peer's load and clock, and that the address still belongs to it.",

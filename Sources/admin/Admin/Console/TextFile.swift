@@ -82,6 +82,14 @@ public enum TextFile {
     throw AdminError(.failed, "\(path): the file exists already; it is not overwritten")
   }
 
+  /// Throws unless a new file can be created at `path`. Call it before a change whose result goes there.
+  public static func checkCanCreate(_ path: String) throws(AdminError) {
+    try checkIsNew(path)
+    guard access(Files.directory(of: path), W_OK) != 0 else { return }
+    throw AdminError(
+      .failed, "\(SystemError("cannot create \(path)"))", fix: "Nothing was changed.")
+  }
+
   static var currentDirectory: String {
     guard let pointer = getcwd(nil, 0) else { return "." }
     defer { free(pointer) }

@@ -5,7 +5,7 @@ package import Replication
 internal import Slices
 package import Wire
 
-/// Signs all that lets clusters join a ClusterSet and a slice, without asking any peer.
+/// Signs all that lets clusters join a ClusterSet and a slice, also without any peer.
 ///
 /// The first cluster's token holds the key of its first peer. That peer then sponsors the ordinary tokens of all others,
 /// and each of those carries its cluster's place in the slice.
@@ -20,15 +20,23 @@ package struct OfflineAdmission {
 
   package static let slice = "default"
 
-  /// - Parameter earlier: the changesets of earlier runs.
-  package init(_ session: AdminSession, _ genesis: Genesis, earlier: [Changeset]) throws(AdminError)
-  {
+  /// - Parameters:
+  ///   - earlier: the changesets of earlier runs.
+  ///   - current: the state of a peer, if one answers.
+  package init(
+    _ session: AdminSession, _ genesis: Genesis, earlier: [Changeset], current: SigningState?
+  ) throws(AdminError) {
     (self.session, self.genesis, signed, earlierCount) = (session, genesis, earlier, earlier.count)
     choice = try GrantChoice(genesis: genesis, key: try session.signingKey().publicKey)
     guard choice.threshold == 1 else {
       throw AdminError(
         .failed, "the root signs with \(choice.threshold) keys, and this command signs with one",
         fix: "Admit the first peer by hand: see docs/guides/helm.md.")
+    }
+    if let current {
+      state = current
+      for changeset in earlier { state.snapshot.include(changeset) }
+      return
     }
     let outbox = Outbox(session.context).changesets(of: genesis.id)
     state = SigningState(

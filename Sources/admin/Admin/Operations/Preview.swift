@@ -1,7 +1,7 @@
 internal import API
 public import Base
 internal import Planning
-internal import Replication
+package import Replication
 internal import Slices
 
 /// The output of a command that does not make its change.
@@ -46,6 +46,17 @@ extension AdminSession {
         + ChangesetSummary.content(APIChangeset($0, state: .pending, bytes: $0.body.count))
     }
     try preview(steps) { changesets.map { JSON(SignedContent.document($0)) } }
+  }
+
+  /// The same for grants that end.
+  package func preview(ending floors: [Floor]) throws(AdminError) {
+    try preview(
+      floors.map { "revoke the grant \($0.grant.short), keeping \($0.keep.count) changes" }
+    ) {
+      floors.map {
+        ["revoke": .string($0.grant.hex), "keep": .array($0.keep.map { .string($0.hex) })]
+      }
+    }
   }
 
   /// The same for registers that no manifest has.

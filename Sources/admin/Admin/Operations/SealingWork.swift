@@ -56,6 +56,7 @@ extension AdminSession {
       }
       return true
     }
+    try preview(ending: chosen.map(\.seal))
     let seals = try seals(of: chosen, state)
     let count = seals.reduce(0) { $0 + $1.floors.count }
     if count < chosen.count { note("\(chosen.count - count) tokens need another admin's key") }

@@ -1,5 +1,6 @@
 public import API
 public import Base
+internal import Identity
 public import Replication
 
 /// The choice of which changes under a grant stay when the grant ends.
@@ -141,12 +142,17 @@ public enum GrantLookup {
       }
       if !found.isEmpty { return found }
     }
-    let text = KeyNames(grants).key(named: typed)?.hex ?? TypedName.grant(typed).lowercased()
+    let printed =
+      typed.contains("-") ? grants.compactMap(\.subject).first { $0.fingerprint == typed } : nil
+    let text =
+      (printed ?? KeyNames(grants).key(named: typed))?.hex ?? TypedName.grant(typed).lowercased()
     guard text.utf8.count >= 6, text.utf8.allSatisfy({ "0123456789abcdef".utf8.contains($0) })
     else {
       throw .usage(
         "\"\(text)\" is not a key or a grant",
-        fix: "Use a name, or at least 6 hexadecimal digits; `starling get grants` shows them.")
+        fix:
+          "Use a name such as cluster/eu-1, a fingerprint, or at least 6 hexadecimal digits; `starling get grants` shows them."
+      )
     }
     let byID = grants.filter { $0.id.hex.hasPrefix(text) }
     let byKey = grants.filter { $0.subject?.hex.hasPrefix(text) ?? false }

@@ -4,7 +4,7 @@ import Base
 import Everyday
 import Operator
 
-struct Bootstrap: ParsableCommand {
+struct Bootstrap: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "bootstrap",
     abstract: "Write Helm values and manifests with which clusters connect themselves.",
@@ -13,7 +13,8 @@ struct Bootstrap: ParsableCommand {
       writes values.yaml, namespace.yaml and secret.yaml for each cluster. Applied in any order, they form the \
       ClusterSet with the slice `default`. Keep secret.yaml out of Git.
 
-      At least one cluster needs a DNS name or a reserved address that leads to its Service `starling`.
+      At least one cluster needs a DNS name or a reserved address that leads to its Service `starling`. A further \
+      cluster gets the images and the DNS adapter of the first one, unless you name others.
 
       Example:
         starling cluster bootstrap --out fleet --cluster eu=peers.eu.example.org --cluster us
@@ -54,9 +55,9 @@ struct Bootstrap: ParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "How the clusters' DNS forwards slice names: coredns, coredns-custom, kube-dns or none.",
+      "How the clusters' DNS forwards slice names: coredns, coredns-custom, kube-dns or none. Default: coredns.",
       valueName: "adapter"))
-  var dns = "coredns"
+  var dns: String?
 
   @Option(help: ArgumentHelp("Number of peers in each cluster, 1 or 2.", valueName: "count"))
   var peers = 2
@@ -66,26 +67,30 @@ struct Bootstrap: ParsableCommand {
       "The time in which the clusters have to join, at most 720h.", valueName: "duration"))
   var ttl: DurationArgument = .seconds(720 * 3600)
 
+  @Flag(help: "Write new Secrets for these clusters, in place of expired or lost ones.")
+  var renew = false
+
   @Flag(help: "Leave new keys unencrypted. For tests.")
   var noPassphrase = false
 
   @OptionGroup var preview: PreviewOptions
-  @OptionGroup var own: SessionOptions
+  @OptionGroup var common: CommonOptions
 
   func validate() throws {
     try ImageOptions.check(registry: registry, tag: tag)
     guard (1...2).contains(peers) else { throw ValidationError("--peers takes 1 or 2.") }
-    guard ClusterDNSPlanner.Adapter(rawValue: dns) != nil else {
+    guard ClusterDNSPlanner.Adapter(rawValue: dns ?? "none") != nil else {
       throw ValidationError("--dns takes coredns, coredns-custom, kube-dns or none.")
     }
   }
 
-  func run() throws {
-    var bootstrap = GitBootstrap(
-      try cluster.map { try GitBootstrap.Cluster($0) }, in: out, try own.session(preview.kind()))
+  func run() async throws {
+    var bootstrap = try GitBootstrap(
+      try cluster.map { try GitBootstrap.Cluster($0) }, in: out, try common.session(preview.kind()))
     (bootstrap.clusterSet, bootstrap.cidr, bootstrap.peers) = (name, cidr, peers)
     (bootstrap.registry, bootstrap.tag, bootstrap.dnsAdapter) = (registry, tag, dns)
     (bootstrap.lifetimeMilliseconds, bootstrap.isEncrypted) = (ttl.milliseconds, !noPassphrase)
-    try bootstrap.run()
+    bootstrap.renews = renew
+    try await bootstrap.run()
   }
 }

@@ -2,6 +2,7 @@ import API
 import Admin
 import ArgumentParser
 import Base
+import Identity
 import Replication
 import Slices
 
@@ -108,6 +109,17 @@ struct GrantCommand: AsyncParsableCommand {
         delegationDepth: delegate)
       let text = KeyNames.message(
         granting: key, name: cluster.map(KeyNames.signer) ?? name, reason: message)
+      let names = capabilities.map { "\($0)" }
+      try session.preview(["grant \(names.joined(separator: ", ")) to the key \(key.fingerprint)"])
+      {
+        [
+          [
+            "grant": [
+              "subject": .string(key.hex), "capabilities": .array(names.map { .string($0) }),
+            ]
+          ]
+        ]
+      }
       let state = try await session.signingState(client)
       let (changeset, choice) = try session.sign(
         grant, state, under: under.under?.digest, message: text)

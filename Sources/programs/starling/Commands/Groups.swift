@@ -2,7 +2,7 @@ import ArgumentParser
 
 struct ClusterGroup: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "cluster", abstract: "Bootstrap, admit, label, replace and back up clusters.",
+    commandName: "cluster", abstract: "Set up clusters from Git; admit, replace and back them up.",
     subcommands: [
       Bootstrap.self, Shown<Admit>.self, Shown<Join>.self, Shown<Label>.self, Shown<Replace>.self,
       Shown<Backup>.self, Shown<Restore>.self,

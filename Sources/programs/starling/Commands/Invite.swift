@@ -37,7 +37,7 @@ struct Invite: AsyncParsableCommand {
 
   func run() async throws {
     let session = try common.session(preview.kind(token.output))
-    if let out = token.out { try TextFile.checkIsNew(out) }
+    if let out = token.out { try TextFile.checkCanCreate(out) }
     var invitation = Invitation(token.request(for: name), session)
     (invitation.slice, invitation.namespaces) = (slice, namespace)
     let (made, slice) = try await invitation.run()

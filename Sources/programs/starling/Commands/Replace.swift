@@ -40,7 +40,7 @@ struct Replace: AsyncParsableCommand {
     let session = try common.session(preview.kind(token.output))
     var request = token.request(for: cluster)
     request.replacesPeers = true
-    if let out = token.out { try TextFile.checkIsNew(out) }
+    if let out = token.out { try TextFile.checkCanCreate(out) }
     let made = try await session.replacePeers(request, isConfirmed: yes)
     try session.hand(out: [made], to: token.out, token.output)
   }

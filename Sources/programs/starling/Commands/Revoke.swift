@@ -86,9 +86,11 @@ struct Revoke: AsyncParsableCommand {
       let revocations = try await session.revocations(of: subject, state, client)
       if !output.output.isStructured { session.show(revocations, keeping: choice) }
       let keep = try session.choose(choice, for: revocations)
+      let floors = try revocations.floors(keeping: keep)
+      try session.preview(ending: floors)
       try session.confirm("Revoke this?", isConfirmed: yes)
       let (changeset, under) = try session.sign(
-        try revocations.floors(keeping: keep), needs: revocations.map(\.need), state,
+        floors, needs: revocations.map(\.need), state,
         under: under.under?.digest, message: message.isEmpty ? "revoke \(subject)" : message)
       try await session.finish(
         changeset, under, state, to: out, client, output.output, how: "starling revoke ...")

@@ -76,7 +76,7 @@ struct Token: AsyncParsableCommand {
       request.labels = label.byName(session)
       request.location = location.map { ($0.latitude, $0.longitude) }
       request.hasSecret = !noSecret
-      if let out = token.out { try TextFile.checkIsNew(out) }
+      if let out = token.out { try TextFile.checkCanCreate(out) }
       let tokens = try await session.makeTokens(request, peers: peers)
       try session.hand(out: tokens, to: token.out, token.output)
       for made in tokens {

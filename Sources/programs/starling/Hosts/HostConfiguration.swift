@@ -1,3 +1,4 @@
+import API
 import Admin
 import Base
 import Daemon
@@ -26,6 +27,7 @@ struct HostConfiguration {
   let isGenerated: Bool
   /// True if writing `text` loses comments or the layout.
   private let isEdited: Bool
+  private let hasSettings: Bool
 
   /// - Parameter isNew: true to ignore the file on disk.
   init(_ settings: Settings = Settings(), isNew: Bool = false) throws {
@@ -45,6 +47,7 @@ struct HostConfiguration {
       json["standalone"] = standalone
     }
     document = json
+    hasSettings = !settings.isEmpty
     text = json == stored ? old ?? "" : json.yaml
     isEdited = old != nil && old != stored?.yaml
     json["advertise"] = nil
@@ -61,6 +64,13 @@ struct HostConfiguration {
   }
 
   var isChanged: Bool { text != old }
+
+  /// Whether a running peer may lack the settings. Without any, a peer that an admin has started keeps its own file.
+  func needsRestart(_ peer: APIStatus) -> Bool {
+    let isLater =
+      (FileStamp(Self.file)?.modified ?? 0) * 1000 > Double(peer.startedAt.milliseconds + 1000)
+    return hasSettings && (isChanged || isLater)
+  }
 
   /// Returns the options as the peer reads them from `text`.
   func options() throws -> DaemonConfiguration {

@@ -44,6 +44,8 @@ struct HostDown {
     let leaves = isMember && hasOthers && isAdmin && status != nil && !hasSibling
 
     var steps = leaves ? ["remove \(cluster) from its slices and the ClusterSet"] : []
+    let isLast = isMember && !hasOthers
+    if isLast { steps.append("end the ClusterSet, since this is its last peer") }
     steps += HostResolver.changedFiles.map { "restore \($0)" }
     steps.append("stop the peer, and delete its routes and packet rules")
     if !files.isEmpty {
@@ -63,6 +65,9 @@ struct HostDown {
     try await stop(service, isRunning: status != nil, options)
     try remove(configuration, options)
     if isAdmin, hasLeft, isMember { try session.forget(cluster) }
+    if isAdmin, isLast, let path = try session.retireContext() {
+      session.print("The ClusterSet has ended. Its context file is now \(path).\n")
+    }
     session.print("this host is down\n")
     if isAdmin { session.print("The admin's keys stay in \(session.context.folder).\n") }
     if isAdmin,
@@ -79,6 +84,13 @@ struct HostDown {
       ? "revoke \(status?.key.short ?? "KEY") --keep none" : "delete cluster \(cluster) --force"
     session.print(
       "The other clusters still list it. With an admin's key, run:\n  starling \(command)\n")
+    guard members == nil else { return }
+    session.print(
+      """
+      The peer was stopped, so give that command the --peer of another cluster. If \(cluster) has a second host, \
+      keep the cluster, and revoke only this peer with `starling trust revoke`.
+
+      """)
   }
 
   /// Lets the callers move to other exporters before the tunnels end.

@@ -22,19 +22,18 @@ struct HostService {
     let running = await status()
     let host = try? await session.withPeer(at: .local) { try await $0.host() }
     let present = (host?.nameServers ?? []).compactMap { IPEndpoint($0) }
-    // A peer opens its DNS server only when it joins. One that an admin has started may have another file.
-    let isListening = running != nil && running?.phase != .unjoined
-    let isKept = running != nil && (!configuration.isChanged || configuration.old == nil)
+    // A peer that an admin has started may have another file.
+    let isKept = running.map(configuration.needsRestart) == false
     for server in isKept ? present : options.standalone.dnsListen {
       let isOwn = present.contains {
         $0.port == server.port
           && ($0.address == server.address || $0.address.value == 0 || server.address.value == 0)
       }
-      guard !(isListening && isOwn) else { continue }
+      guard !isOwn else { continue }
       try check(
         server, [SOCK_DGRAM, SOCK_STREAM],
         fix:
-          "Stop the program that has it, or choose another address, as in --dns-listen 127.0.0.1:5353."
+          "Stop the program that has it, or run the same command with another address: --dns-listen 127.0.0.2:53, or --dns-listen 127.0.0.1:5353 with --no-resolver."
       )
     }
     guard running == nil else { return }
@@ -67,19 +66,20 @@ struct HostService {
 
   /// Writes the configuration if it has changed, and returns when a peer runs with it.
   func start(_ configuration: HostConfiguration) async throws {
-    let isRunning = await status() != nil
+    let needsRestart = await status().map(configuration.needsRestart)
     if configuration.isChanged {
       let copy = try configuration.save()
       session.print(
         "wrote \(HostConfiguration.file)\(copy.map { "; its comments are in \($0)" } ?? "")\n")
     }
-    if !isRunning {
+    if needsRestart == nil {
       try await control("start")
-    } else if configuration.isChanged, configuration.old != nil {
+    } else if needsRestart == true {
       do {
         try await control("restart")
         _ = try await session.withPeer(at: .local) { try await waitForAnswer($0) }
       } catch {
+        guard configuration.isChanged, configuration.old != nil else { throw error }
         try configuration.revert()
         session.note("restored the earlier \(HostConfiguration.file)")
         try? await control("restart")

@@ -40,7 +40,9 @@ struct HostUp {
     let hasJoined =
       running.map { $0.clusterSet != nil && $0.phase != .unjoined }
       ?? Files.exists("\(options.dataDir)/identity.json")
-    let isFirst = token == nil && !hasJoined
+    let hasOwnToken = !(options.joinToken ?? options.joinTokenFile ?? "").isEmpty
+    let isFirst = token == nil && !hasJoined && !hasOwnToken
+    if cidr != nil, !isFirst { try await checkCIDR() }
     if let running { try check(running, token) }
     if isFirst { try checkNoOtherPeers() }
     let cluster = try isFirst ? firstName() : token?.cluster
@@ -51,7 +53,7 @@ struct HostUp {
       try await HostResolver(servers: options.standalone.dnsListen, zones: zones).check()
     }
     var steps = configuration.isChanged ? ["write \(HostConfiguration.file)"] : []
-    if running == nil || configuration.isChanged {
+    if running.map(configuration.needsRestart) ?? true {
       steps.append("\(running == nil ? "start" : "restart") the peer")
     }
     steps += try joinSteps(as: hasJoined ? nil : cluster, token) + resolverSteps(usesResolver)
@@ -87,6 +89,19 @@ struct HostUp {
     }
   }
 
+  /// A run that was interrupted may have to create the slice yet.
+  private func checkCIDR() async throws {
+    let slices = try? await session.withPeer(at: .local) {
+      try await $0.get("/v1/slices", as: [APISlice].self)
+    }
+    guard slices?.isEmpty != true,
+      slices?.contains(where: { $0.spec["cidr"]?.string == cidr?.description }) != true
+    else { return }
+    throw AdminError.usage(
+      "--cidr is only for the first slice; nothing was changed",
+      fix: "Change it with `starling slice edit`.")
+  }
+
   /// A second first host would begin a second state of the same ClusterSet.
   private func checkNoOtherPeers() throws {
     guard let genesis = try session.genesis() else { return }
@@ -96,7 +111,7 @@ struct HostUp {
       .failed,
       "\(session.context.path) names the ClusterSet \(genesis.name), which has other clusters (\(others.prefix(8).joined(separator: ", "))); nothing was changed",
       fix:
-        "To join it, give `starling up` an invitation of `starling invite`. For a new ClusterSet, use --config with a file in another directory."
+        "To join it, give `starling up` the output of `starling invite NAME --peer https://HOST:7443`, with one of its hosts. For a new ClusterSet, use --config with a file in another directory."
     )
   }
 
@@ -119,7 +134,7 @@ struct HostUp {
     if let token { return ["join \(token.genesis.name) as \(cluster)"] }
     let keys =
       try session.genesis() == nil
-      ? ["create a ClusterSet, with its keys in \(session.context.folder)"] : []
+      ? ["create a ClusterSet, with its keys in \(session.directoryForKeys)"] : []
     return keys + ["admit this host as \(cluster)", "create the slice \(Self.slice)"]
   }
 
@@ -136,7 +151,8 @@ struct HostUp {
     if try session.genesis() == nil {
       if isEncrypted { session = try session.withNewPassphrase() }
       let made = try session.makeClusterSet(
-        ClusterSetRequest(name: "fleet", isEncrypted: isEncrypted))
+        ClusterSetRequest(name: "fleet", folder: session.directoryForKeys, isEncrypted: isEncrypted)
+      )
       session = try session.reloaded()
       session.print(
         "created the ClusterSet \(made.name). Its root key is \(made.keyFile); keep a copy of it.\n"
@@ -213,13 +229,7 @@ struct HostUp {
     let slices = try await client.get("/v1/slices", as: [APISlice].self)
     guard invitation == nil, slices.isEmpty, status.clusterSet?.id == (try session.genesis())?.id,
       try await client.get("/v1/members", as: [APIMember].self).count == 1
-    else {
-      let isKept = slices.contains { $0.spec["cidr"]?.string == cidr?.description }
-      guard cidr != nil, !isKept else { return }
-      throw AdminError.usage(
-        "--cidr is only for the first slice, which exists already",
-        fix: "Change it with `starling slice edit`.")
-    }
+    else { return }
     var creation = SliceCreation(Self.slice, session)
     creation.cidr = cidr
     try await session.quietly {
