@@ -3,7 +3,6 @@ import Foundation
 import PackageDescription
 
 // Benchmark and documentation plugins cost build time, so they exist only where they are asked for.
-let withPlugins = ProcessInfo.processInfo.environment["STARLING_PLUGINS"] != nil
 
 let settings: [SwiftSetting] = [
   .swiftLanguageMode(.v6),
@@ -547,12 +546,6 @@ let package = Package(
 for target in package.targets {
   guard let folder = folders.first(where: { $0.value.contains(target.name) }) else { continue }
   target.path = "Sources/\(folder.key)/\(target.name)"
-}
-
-if withPlugins {
-  package.dependencies += [
-    .package(url: "https://github.com/swiftlang/swift-docc-plugin", from: "1.5.0")
-  ]
 }
 
 // STARLING_CORES=1 leaves what needs no outside package: the cores, the simulator and their tests. After an edit

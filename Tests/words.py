@@ -1,4 +1,4 @@
-"""Refuses phrases that are hard to read, and names plain ones: python3 Tests/words.py
+"""Refuses a client-side `kubectl apply`, and public comments without a summary: python3 Tests/words.py
 
 Reads the documents, and comments and texts in the code."""
 
@@ -9,26 +9,10 @@ import sys
 import tree
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-SELF = {"docs/reference/glossary.md", "Tests/words.py"}
+SELF = {"Tests/words.py"}
 
 # What to write instead of each phrase.
 PLAIN = {
-    r"whoever|whomever": "name who acts: the peer, the admin, the client, the process",
-    r"(?<!:)nobody(?!:x:)|somebody|anybody|everybody": "name who acts, or use the passive voice",
-    r"(is|are|was|were) told": "receives, is sent",
-    r"what became of": "the outcome of",
-    r"comes? to nothing|came to nothing": "fails, failed",
-    r"anew": "again",
-    r"(is|are) no (?!longer\b|more\b)(?!\w+er\b)\w+": "is not a",
-    r"(is|are) others?": "changed",
-    r"is another one": "changed",
-    r"at hand": "available",
-    r"by then": "at that time",
-    r"so many": "say how many",
-    r"the most that": "the limit of",
-    r"hands? on|handed on": "relays, forwards, routes",
-    r"lets? go of": "releases",
-    r"of no account": "ignored",
     r"kubectl( -\S+ \S+)* apply -(?!-server-side)": "kubectl apply --server-side, which keeps TCP and UDP on one port apart",
 }
 PATTERN = re.compile("|".join(f"(?P<p{i}>\\b(?:{p})\\b)" for i, p in enumerate(PLAIN)), re.IGNORECASE)

@@ -15,7 +15,7 @@ from lab.twin_calls import SERVICE, Calls
 
 pytestmark = [pytest.mark.slow, pytest.mark.clusters()]
 
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "guides/observability.md"
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "guides/monitoring.md"
 
 
 def service(name, port=80, app="server", **spec):

@@ -1,4 +1,4 @@
-"""The CLI in its image, started as docs/guides/cli-image.md says. A cluster's only node is also the user's machine."""
+"""The CLI in its image, started as docs/reference/client.md says. A cluster's only node is also the user's machine."""
 
 import contextlib
 import json
@@ -18,7 +18,7 @@ from lab.kube.traits import Traits
 
 pytestmark = [pytest.mark.slow, pytest.mark.clusters(Traits("eu"))]
 
-PAGE = programs.ROOT / "docs" / "guides/cli-image.md"
+PAGE = programs.ROOT / "docs" / "reference/client.md"
 FUNCTION, FOR_DESKTOP = re.findall(r"^```sh\n(.*?)^```", PAGE.read_text(), re.M | re.S)
 IMAGE, = re.findall(r"\S+/starling:\d\S+", FUNCTION)
 # The first user of a Mac.

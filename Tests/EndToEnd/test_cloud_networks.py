@@ -109,7 +109,7 @@ def test_auto_mode_has_ordinary_names_and_a_balancer_of_nodes_has_a_front_door(s
     lab = start_lab(EKS_AUTO_MODE, GKE)
     auto, gke = lab.clusters.values()
     status, said = install(*lab.clusters)
-    assert status == 0 and "its Pods have to use ordinary names" in said and "let its DNS forward" not in said
+    assert status == 0 and "its Pods have to use cluster.local names" in said and "let its DNS forward" not in said
     assert choices(auto) == CHOICES[auto.name]
     serve(auto, "web")
     serve(gke, "in-gke")

@@ -110,7 +110,7 @@ def test_the_guide_keeps_every_acknowledged_write(lab, pair, tmp_path, database,
 def test_the_guide_switches_the_primary_and_forces_it_back(lab, pair, tmp_path):
     environment = dict(os.environ, EU=pair[0], US=pair[1], REGISTRY=os.environ["STARLING_TEST_REGISTRY"],
                        SLICE="default")
-    page = "docs/guides/databases.md"
+    page = "docs/examples/postgresql-switchover.md"
     start = [guides.script(POSTGRESQL.path, section) for section in ("1. Start both servers", "2. Write and read")]
     steps = [guides.script(page, section)
              for section in ("1. Name the primary", "2. Switch", "3. Make the old primary a standby")]

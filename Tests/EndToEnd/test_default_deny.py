@@ -74,7 +74,7 @@ def test_an_upgrade_brings_the_policy_and_a_narrowed_one_stays_until_the_uninsta
     capfd.readouterr()
     assert installed.starling(*upgrade, "--tag", os.environ["STARLING_TEST_TAG"]) == 0
     said = " ".join(capfd.readouterr().err.split())
-    assert "exempts Starling's Pods from default-deny" in said and "a standby name server is ready" in said
+    assert "exempts Starling's Pods from default-deny" in said and "a standby DNS server is ready" in said
 
     narrow = [{"ports": [{"protocol": "TCP"}, {"protocol": "UDP"}]}]
     home.kubectl("patch", "networkpolicy/starling", "--type=merge", "-p", json.dumps({"spec": {"ingress": narrow}}))

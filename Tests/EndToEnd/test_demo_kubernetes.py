@@ -1,6 +1,7 @@
 """`deploy/demo --kubernetes` and `deploy/lab`, as a user runs them. They leave nothing on this machine."""
 
 import json
+import os
 import pathlib
 import re
 import signal
@@ -8,8 +9,9 @@ import subprocess
 
 import pytest
 
+from lab import guides
 from lab.clusters import eventually
-from lab.kube import cgroups, machine
+from lab.kube import cgroups, machine, registry
 from lab.kube.programs import ROOT
 
 pytestmark = pytest.mark.kubernetes
@@ -27,6 +29,7 @@ def remains(folder):
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(1200)
 def test_the_demo_gets_an_answer_and_keeps_its_clusters():
     with subprocess.Popen([ROOT / "deploy/demo", "--kubernetes", "--json", "--keep"], text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE) as demo:
@@ -41,6 +44,8 @@ def test_the_demo_gets_an_answer_and_keeps_its_clusters():
             admin = pathlib.Path(re.search(r"(\S+/admin) ", said)[1])
             assert "us" in subprocess.check_output([admin, "starling", "members"], text=True)
             assert subprocess.check_output([admin.with_name("on-eu-1"), "hostname"], text=True) == "eu-1\n"
+            first_page = f"REGISTRY={registry.ADDRESS}\n" + guides.script("docs/start/two-clusters.md")
+            guides.run(first_page, os.environ, 600, [admin])
         finally:
             demo.send_signal(signal.SIGINT)
     assert demo.returncode == 0

@@ -7,10 +7,17 @@ import unittest
 import yaml
 
 from artifacts import version
-from lab import clusters, fields, reference
+from lab import clusters, fields, findings, limits, reference
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 REPOSITORY_PATH = r"(?<![\w./-])(?:deploy|docs|Sources|Tests|Simulations)(?:/[\w.+-]*\w)+"
+
+# The pages that the messages and alerts of released commits name.
+PRINTED = """
+    doctor footprint gateway-path kubernetes names spread how-to/replace-a-cluster how-to/slices-with-kubectl
+    how-to/upgrade guides/front-door guides/gateway-path guides/helm guides/ordinary-names guides/replace-a-cluster
+    guides/resolvers guides/slices-with-kubectl guides/upgrade reference/doctor reference/events reference/footprint
+    reference/kubernetes reference/spread"""
 
 
 def pages():
@@ -31,12 +38,12 @@ def anchors(text):
 
 def commands(text):
     """The words of each command of ours in shell blocks and in code."""
-    blocks = re.findall(r"^ *```sh.*?\n(.*?)^ *```", text, re.M | re.S)
+    blocks = re.findall(r"^ *```(?:ba)?sh\n(.*?)^ *```", text, re.M | re.S)
     lines = "\n".join(blocks).replace("\\\n", " ").splitlines()
     lines += re.findall(r"`([^`\n]+)`", re.sub(r"^ *```.*?^ *```", "", text, flags=re.M | re.S))
     for line in lines:
         for part in re.split(r"\$\(|[|;)]|&&|(?<!\S)#", line):
-            found = re.match(r"(?:\s|until |ssh \S+ |ip netns exec \S+ )*(starling(?:d|-gateway)?) +(.*)", part)
+            found = re.match(r"(?:\s|until |ssh (?:-t )?\S+ |ip netns exec \S+ )*(starling(?:d|-gateway)?) +(.*)", part)
             if found:
                 words = re.sub(r"'[^']*'|\"[^\"]*\"", "TEXT", found[2]).split()
                 if words and re.match(r"[a-z-]", words[0]):
@@ -85,8 +92,10 @@ class Documents(unittest.TestCase):
                         self.assertIn(anchor, anchors(file.read_text()))
 
     def test_every_page_is_in_the_table(self):
-        table = (ROOT / "docs/README.md").read_text().split("\n## Pages\n")[1].split("\n## ")[0]
+        table = (ROOT / "docs/README.md").read_text()
         for page in pages():
+            if page.read_text().startswith("This page has moved"):
+                continue
             name = str(page.relative_to(ROOT))
             link = name.removeprefix("docs/") if name.startswith("docs/") else f"../{name}"
             with self.subTest(page=name):
@@ -117,7 +126,7 @@ class Documents(unittest.TestCase):
 
     def test_only_the_upgrade_page_describes_earlier_releases(self):
         for page in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")):
-            if page.name not in ("upgrade.md", "releasing.md", "cli.md"):
+            if page.name not in ("upgrade.md", "upgrade-notes.md", "releasing.md", "cli.md"):
                 with self.subTest(page=page.name):
                     self.assertEqual(re.findall(r".*\b(?:[Rr]elease \d+\.\d|0\.1\.0\b).*", page.read_text()), [])
 
@@ -155,9 +164,18 @@ class Documents(unittest.TestCase):
             with self.subTest(metric=name):
                 self.assertIn(name, described)
 
-    def test_every_finding_is_described(self):
-        codes = re.findall(r'= "(\w+)"', (ROOT / "Sources/diagnosis/Diagnosis/FindingCode.swift").read_text())
-        self.assertEqual(re.findall(r"^### (.*)", (ROOT / "docs/reference/doctor.md").read_text(), re.M), codes)
+    def test_the_findings_and_the_limits_are_current(self):
+        for generated in (findings, limits):
+            self.assertEqual(generated.PATH.read_text(), generated.page(), "run: cd Tests && python3 -m lab.reference")
+
+    def test_the_pages_that_released_binaries_name_exist(self):
+        for path in PRINTED.split():
+            self.assertTrue((ROOT / "docs" / f"{path}.md").exists(), path)
+
+    def test_guides_do_not_link_to_internals(self):
+        """Except to the page that says how to get a release."""
+        for page in (*(ROOT / "docs/start").glob("*.md"), *(ROOT / "docs/guides").glob("*.md")):
+            self.assertEqual(re.findall(r"internals/(?!releasing)\S+", page.read_text()), [], page.name)
 
     def test_every_reason_is_described(self):
         """Of Events and conditions."""
@@ -187,8 +205,7 @@ class Documents(unittest.TestCase):
                     self.assertRegex(tests.get(file, ""), rf"(func|def) {name}\(")
 
     def promises(self):
-        text = (ROOT / "docs" / "reference/security.md").read_text()
-        return text.split("\n## Promises and their tests")[1].split("\n## ")[0]
+        return (ROOT / "docs/internals/promises.md").read_text()
 
     def test_manifests_name_this_version(self):
         self.assertEqual(list(version.outdated()), [], "run: cd deploy && python3 -m artifacts.version")

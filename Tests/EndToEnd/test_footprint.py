@@ -135,7 +135,7 @@ def test_a_host_gets_only_what_the_page_lists_and_gets_rid_of_it(sites):
     b.kill()
     assert "net.ipv4.conf.shop2.forwarding" in sites.remove(b, *elsewhere).stdout
     is_restored(b, before[b])
-    assert sites.remove(b).stdout == "nothing to take back\n"
+    assert sites.remove(b).stdout == "nothing to undo\n"
     b.start()
     eventually(lambda: wire.answers(a.node, address, EXPORTED), 20, "traffic after the next start")
 

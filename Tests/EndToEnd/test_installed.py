@@ -66,7 +66,7 @@ def test_from_a_git_url(tmp_path, monkeypatch):
 cd {shlex.quote(str(tmp_path))} && mkdir installed work
 mount -t overlay -o lowerdir=/usr/local/bin,upperdir=installed,workdir=work none /usr/local/bin
 """
-    guides.run(aside + guides.script("docs/guides/install.md", "The programs"),
+    guides.run(aside + guides.script("docs/guides/install.md", "Build Starling"),
                dict(os.environ, URL=guides.ROOT.as_uri()), BUILD_SECONDS, ["unshare", "--mount"])
     shutil.rmtree(tmp_path / "starling")
     # This test has no other build.

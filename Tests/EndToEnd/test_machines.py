@@ -87,7 +87,7 @@ def test_a_user_who_cannot_install_goes_on_without_optional_packages(copy):
 
 
 def test_the_linters_find_the_files_without_git(copy):
-    (copy / "docs/new page.md").write_text("Ask some" + "body.\n")
+    (copy / "docs/new page.md").write_text("Run kubectl app" + "ly -f x.yaml.\n")
     done = subprocess.run([sys.executable, copy / "Tests/words.py"], capture_output=True, text=True)
     assert done.returncode == 1 and "docs/new page.md:1: " in done.stdout, done.stderr
 

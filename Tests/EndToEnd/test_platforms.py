@@ -62,7 +62,7 @@ def assert_isolation_lets_requests_pass(lab):
 
 
 def choices(cluster):
-    """What the install chose, as docs/guides/platforms.md has it."""
+    """What the install chose, as docs/reference/platforms.md has it."""
     options = get(cluster, "-n", HOME, "configmap/starling-peer")["data"]
     services = {one["metadata"]["name"]: one for one in get(cluster, "-n", HOME, "services")["items"]}
 
@@ -209,7 +209,7 @@ def test_images_from_a_folder_reach_rke2_and_not_talos(start_lab):
 def test_the_page_for_laptops_with_images_from_a_folder(start_lab):
     lab = start_lab(K3D, MINIKUBE)
     environment = dict(os.environ, EU=K3D.name, US=MINIKUBE.name, IMAGES=str(lab.archives))
-    print(guides.run("set -v\n" + guides.script("docs/guides/laptop.md"), environment, timeout=1200))
+    print(guides.run("set -v\n" + guides.script("docs/start/laptop.md"), environment, timeout=1200))
 
 
 @pytest.mark.slow

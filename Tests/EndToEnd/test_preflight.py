@@ -151,7 +151,7 @@ def test_the_agent_mounts_the_cni_folders_of_the_platform(site):
     assert agent["command"] == ["starling-node", "--cni-conf", folders["conf"], "--cni-bin", folders["bin"]]
     assert {one["name"]: one["mountPath"] for one in agent["volumeMounts"] if one["name"] in folders} == folders
     assert {one["name"]: one["hostPath"]["path"] for one in pod["volumes"] if one["name"] in folders} == folders
-    assert "cannot be a CNI folder" in site.refusal("--cni-bin-dir", "bin", status=2)
+    assert "cannot be a CNI directory" in site.refusal("--cni-bin-dir", "bin", status=2)
 
 
 def test_pods_run_on_linux_alone_and_can_write_their_node_folders_under_selinux(site):

@@ -21,7 +21,7 @@ class Probes(fleet.FleetCase):
         self.expect(self.shell(self.lab.wan, line), 0, "the service answered the peer's host")
         self.expect(self.shell(self.lab.wan, line + " --from 10.100.0.2"), 7, "does not have that address")
         self.expect(self.in_workload(line + " --from 10.100.1.2", "other"), 1, "not a workload")
-        self.expect(self.in_workload(line, server="10.100.0.2"), 1, 'breaks at "the name server answers')
+        self.expect(self.in_workload(line, server="10.100.0.2"), 1, 'breaks at "the DNS server answers')
         self.expect(self.in_workload("starling explain web.shop.example.org"), 1, "no zone")
         self.assertEqual(self.a.api(f"/v1/explain?name={demo.NAME}")["result"], "degraded")
         self.block(self.b, "tcp dport 8080 drop", "forward")

@@ -132,6 +132,7 @@ class Release(unittest.TestCase):
         files = subprocess.check_output(["dpkg-deb", "--fsys-tarfile", out / "starling_1.2.3_amd64.deb"])
         with tarfile.open(fileobj=io.BytesIO(files)) as tar:
             self.assertEqual(content(tar, "./usr/share/doc/starling/copyright"), (ROOT / "LICENSE").read_bytes())
+            self.assertIn(b"### TunnelDown", content(tar, "./usr/share/doc/starling/docs/reference/doctor.md"))
             text = content(tar, f"./usr/share/doc/starling/{notices.NAME}").decode()
         self.assertIn("Runtime Library Exception", text)
         self.assertNotIn(notices.GLIBC, text, "the package's program loads the C library")

@@ -75,5 +75,5 @@ def test_the_guide_for_systemd_resolved():
     needs.other_users()
     guides.run_isolated(
         LIBRARIES + HOSTS + guides.script("docs/start/two-hosts.md") + RESOLVED + BEFORE
-        + guides.script("docs/guides/resolvers.md", "systemd-resolved") + AFTER,
+        + guides.script("docs/reference/dns.md", "systemd-resolved") + AFTER,
         folders={"resolved": resolved.unpacked()})

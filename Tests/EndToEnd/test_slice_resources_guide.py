@@ -14,4 +14,4 @@ def test_slices_with_kubectl(with_starling):
     environment = dict(
         os.environ, EU=eu, US=us, REGISTRY=os.environ["STARLING_TEST_REGISTRY"],
         PATH=f"{clusters.binaries()}:{os.environ['PATH']}")
-    print(guides.run("set -v\n" + guides.script("docs/guides/slices-with-kubectl.md"), environment, timeout=1200))
+    print(guides.run("set -v\n" + guides.script("docs/examples/slices-with-kubectl.md"), environment, timeout=1200))

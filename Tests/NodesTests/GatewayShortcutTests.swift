@@ -1,5 +1,6 @@
 import Base
 import NodeObjects
+import Rulesets
 import Testing
 
 @testable import Nodes

@@ -47,7 +47,7 @@ import Testing
     #expect(world.borrowed("web") == ["b", "b"] && diversions == [])
     #expect(world.borrowedSlices("web").map(\.name) == reserve.map(\.name))
     let exported = world.view.slices["blue"]?.service(Self.web)?.export(of: "a")?.endpoints
-    #expect(exported == [], "borrowed endpoints are not exported")
+    #expect(exported == [], "remote endpoints are not exported")
 
     world.endpoints("web", in: "a", [("192.168.0.3", "", true)])
     world.settleAndRestart()

@@ -129,7 +129,7 @@ import Tunnel
       problems("db.shop.svc.cluster.local", reachable: ["b"], standIn)
         == ["shop/db is exported into slice blue: no cluster exports it"])
     try export()
-    #expect(problems("db.shop").first?.hasSuffix("have ordinary names") == true)
+    #expect(problems("db.shop").first?.hasSuffix("have cluster.local names") == true)
     #expect(
       problems("db-0.db.shop.svc.cluster.local", reachable: ["b"], standIn)
         == ["a ready endpoint has the hostname db-0: no cluster exports one"])

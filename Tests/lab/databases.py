@@ -31,7 +31,7 @@ class Database:
 
     @property
     def path(self) -> str:
-        return f"docs/guides/{self.page}.md"
+        return f"docs/examples/{self.page}.md"
 
     def layer(self) -> pathlib.Path:
         """An image with the packages of the page's Dockerfile."""

@@ -1,6 +1,6 @@
 """A Deployment moves away and back under clients from outside. For the tests, the demo and `deploy/bench failover`.
 
-The steps are those of docs/guides/move-a-service.md. Only the first cluster needs load balancers."""
+The steps are those of docs/examples/move-a-service.md. Only the first cluster needs load balancers."""
 
 import contextlib
 import http.client

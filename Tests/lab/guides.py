@@ -1,7 +1,7 @@
 """Runs the shell blocks of documents.
 
 Every command has to succeed. A line that ends in `# prints: TEXT` is repeated until its output contains the text. A block
-that opens with "```sh skip" is not run."""
+that opens with "```bash" is not run."""
 
 import os
 import pathlib
@@ -9,6 +9,7 @@ import re
 import shlex
 import subprocess
 import tempfile
+import textwrap
 
 from . import clusters, namespaces, needs
 
@@ -57,8 +58,8 @@ def script(page, section=None):
     """The shell blocks of a page, or of its section with that heading."""
     text = (ROOT / page).read_text()
     if section:
-        text = text.split(f"\n## {section}\n")[1].split("\n## ")[0]
-    blocks = re.findall(r"^```sh\n(.*?)^```", text, re.M | re.S)
+        text = re.split(rf"\n#+ {re.escape(section)}\n", text)[1].split("\n## ")[0]
+    blocks = [textwrap.dedent(block) for block in re.findall(r"^ *```sh\n(.*?)^ *```", text, re.M | re.S)]
     if not blocks:
         raise ValueError(f"{page} has no shell block")
     return f'echo "== {page}, after $SECONDS s"\n' + re.sub(

@@ -1,4 +1,4 @@
-"""Runs docs/guides/move-a-service.md while a client in each cluster calls `web`. For the tests and the demo."""
+"""Runs docs/examples/move-a-service.md while a client in each cluster calls `web`. For the tests and the demo."""
 
 import contextlib
 import os
@@ -9,7 +9,7 @@ from . import guides, installed
 from .clusters import eventually
 from .request_stream import WAIT_SECONDS, RequestStream, Streams
 
-PAGE = "docs/guides/move-a-service.md"
+PAGE = "docs/examples/move-a-service.md"
 NAMESPACE = "moving"
 
 

@@ -1,4 +1,4 @@
-"""Writes docs/reference/cli.md and the tables of configuration.md and slices.md from the programs: python3 -m lab.reference (from Tests/)."""
+"""Writes the generated pages of docs/reference from the programs: python3 -m lab.reference (from Tests/)."""
 
 import json
 import pathlib
@@ -7,7 +7,7 @@ import subprocess
 import sys
 import tempfile
 
-from . import clusters, fields
+from . import clusters, fields, findings, limits
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 PATH = DOCS / "reference/cli.md"
@@ -87,19 +87,24 @@ def render(tree):
         for argument in shown(command):
             counts.setdefault(key(argument), []).append(argument)
     common = {k for k, found in counts.items() if len(found) > len(commands) * 2 // 3}
+    shared = {k for k, found in counts.items() if len(found) > 5 and found[0]["kind"] != "positional"} - common
     lines = [
         "# The `starling` command", "",
         "<!-- Written by Tests/lab/reference.py from the command's own help. -->", "",
         paragraphs(root["discussion"]), "", "## Options of every command", "",
         "| option | |", "| --- | --- |"]
     lines += [row(counts[k][0]) for k in counts if k in common]
+    lines += ["", "## Shared options", "", "| option | |", "| --- | --- |"]
+    lines += [row(counts[k][0]) for k in counts if k in shared]
     for path, command in commands:
         lines += ["", f"## {' '.join(path)}", "", command.get("abstract", "")]
         if command.get("discussion"):
             lines += ["", paragraphs(command["discussion"])]
-        own = [argument for argument in shown(command) if key(argument) not in common]
+        own = [argument for argument in shown(command) if key(argument) not in common | shared]
         if own:
             lines += ["", "| argument | |", "| --- | --- |", *map(row, own)]
+        if also := [f"`--{one['preferredName']['name']}`" for one in shown(command) if key(one) in shared]:
+            lines += ["", f"[Shared options](#shared-options): {', '.join(also)}."]
     return "\n".join(lines) + "\n"
 
 
@@ -168,5 +173,6 @@ def configuration():
 if __name__ == "__main__":
     PATH.write_text(current())
     CONFIGURATION.write_text(configuration())
-    fields.PATH.write_text(fields.page())
-    print(f"wrote {PATH}, {CONFIGURATION} and {fields.PATH}", file=sys.stderr)
+    for generated in (fields, findings, limits):
+        generated.PATH.write_text(generated.page())
+    print(f"wrote the generated pages in {PATH.parent}", file=sys.stderr)

@@ -1,4 +1,4 @@
-"""Runs docs/guides/burst.md while a client in each cluster calls `web`."""
+"""Runs docs/examples/burst.md while a client in each cluster calls `web`."""
 
 import contextlib
 import json
@@ -10,7 +10,7 @@ from . import guides, installed, moving
 from .clusters import binaries, eventually
 from .request_stream import WAIT_SECONDS, Streams
 
-PAGE = "docs/guides/burst.md"
+PAGE = "docs/examples/burst.md"
 NAMESPACE = "spreading"
 
 

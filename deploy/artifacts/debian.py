@@ -48,6 +48,9 @@ def build(out, architecture, version, maintainer, epoch):
                 "DEBIAN" if path.name in SCRIPTS else "usr/lib/systemd/system" if path.suffix == ".service"
                 else "usr/share/doc/starling")
             shutil.copy(path, root / folder)
+        # Messages cite the manual by these paths.
+        shutil.copytree(FILES.parents[1] / "docs", root / "usr/share/doc/starling/docs")
+        shutil.copy(FILES.parents[1] / "CHANGELOG.md", root / "usr/share/doc/starling")
         size = sum(path.lstat().st_size for path in root.rglob("*") if path.is_file()) // 1024
         (root / "DEBIAN/control").write_text(CONTROL.format(
             version=version, architecture=architecture, maintainer=maintainer, size=size,

@@ -44,7 +44,7 @@ peer:
   storage: {enabled: null, size: 1Gi, className: ""}
   resources: {}
   podAnnotations: {}
-  # These add to the rules that spread the peers. The standby name server takes the selector, the node affinity and the tolerations.
+  # These add to the rules that spread the peers. The standby DNS server takes the selector, the node affinity and the tolerations.
   nodeSelector: {}
   affinity: {}
   tolerations: []
@@ -58,7 +58,7 @@ nodeAgent:
   # The runtime's CNI folders, for overlay pod; empty: /etc/cni/net.d and /opt/cni/bin. GKE has /home/kubernetes/bin.
   # If `enabled` is false, agents mount neither folder, and slices cannot have overlay pod.
   cni: {enabled: true, confFolder: "", binFolder: ""}
-  # Turn on rx-udp-gro-forwarding on the nodes that run a gateway. See docs/guides/platforms.md#faster-bulk-transfers.
+  # Turn on rx-udp-gro-forwarding on the nodes that run a gateway. See docs/reference/platforms.md#faster-bulk-transfers.
   udpGROForwarding: false
   resources: {}
   # Of the container beside the agent that follows the API server.

@@ -69,7 +69,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.code }} in cluster {{ $labels.cluster }}."
-          description: "`starling doctor` prints the cure. See docs/reference/doctor.md#{{ $labels.code | toLower }}"
+          description: "`starling doctor` prints the fix. See docs/reference/doctor.md#{{ $labels.code | toLower }}"
       - alert: StarlingDoctorWarning
         expr: |
           max without (pod) (label_replace(
@@ -78,7 +78,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.code }} in cluster {{ $labels.cluster }}."
-          description: "`starling doctor` prints the cure. See docs/reference/events.md, or docs/reference/doctor.md#{{ $labels.code | toLower }}"
+          description: "`starling doctor` prints the fix. See docs/reference/events.md, or docs/reference/doctor.md#{{ $labels.code | toLower }}"
       # Both peers of a cluster count the same connections, so the share is that of either. Intended denials do not page.
       - alert: StarlingConnectionsFailing
         expr: |
@@ -96,7 +96,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.service }} has failed over to another cluster."
-          description: "`starling explain` says why. After the recovery, `starling rebalance` brings open connections back. See docs/guides/traffic.md#open-connections"
+          description: "`starling explain` says why. After the recovery, `starling rebalance` brings open connections back. See docs/reference/routing.md#open-connections"
       - alert: StarlingChangeNotInForce
         expr: starling_change_pending_seconds > 60
         for: 1m

@@ -4,7 +4,7 @@ internal import Peer
 
 /// When the simulated network last delivered a message of each cluster to one process.
 struct Deliveries {
-  /// The silence after which a cluster may be demoted, and how long that may go on after it (docs/guides/traffic.md). The
+  /// The silence after which a cluster may be demoted, and how long that may go on after it (docs/reference/routing.md). The
   /// probation includes 1 s for the controller to notice that the silence has ended.
   private static let (patience, probation) = (Duration.seconds(15), Duration.seconds(6))
 

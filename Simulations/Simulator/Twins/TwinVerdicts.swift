@@ -14,12 +14,12 @@ struct TwinVerdicts {
   private static let proxyLag: Duration = .seconds(3)
   /// From a change anywhere until all nodes follow: 2 s to notice it, and two rounds of a slow agent.
   private static let nodeLag: Duration = .seconds(6)
-  /// `docs/reference/health.md`: three probes in a row fail within this time.
+  /// `docs/reference/routing.md#probes`: three probes in a row fail within this time.
   private static let probeLag: Duration = .seconds(2)
   private static let avoidance: Duration = .seconds(5)
-  /// `docs/guides/traffic.md`: borrowed endpoints stay for up to 40 s after a recovery.
+  /// `docs/reference/routing.md`: borrowed endpoints stay for up to 40 s after a recovery.
   private static let hysteresis: Duration = .seconds(40)
-  /// `docs/guides/traffic.md`: a cluster that is not heard comes last after 15 s, and gossip takes 3 s to miss it.
+  /// `docs/reference/routing.md`: a cluster that is not heard comes last after 15 s, and gossip takes 3 s to miss it.
   private static let demotion: Duration = .seconds(18)
 
   private unowned let rehearsal: TrafficRehearsal
@@ -106,7 +106,7 @@ struct TwinVerdicts {
       mayLeaveUntil = max(mayLeaveUntil, now)
     }
     var mostReady = cluster.workloads.mostReady[twins.service] ?? 0
-    // `docs/guides/traffic.md`: a single deleted Pod never counts.
+    // `docs/reference/routing.md`: a single deleted Pod never counts.
     if pods.count(where: \.isLive) == mostReady - 1 { mostReady -= 1 }
     let replicas = cluster.workloads[twins.service].replicas
     let usual = twins.followsReplicas && replicas > 0 ? min(mostReady, replicas) : mostReady
@@ -215,7 +215,7 @@ struct TwinVerdicts {
       return .allowed
     }
     if let period = unreported[route.address] {
-      // `docs/reference/health.md`: probes cover TCP, and a headless member only after it has answered once.
+      // `docs/reference/routing.md#probes`: probes cover TCP, and a headless member only after it has answered once.
       let isProbed =
         twins.kind == .headless ? answered.contains(route.address) : twins.kind != .datagrams
       let noticed = isProbed ? period.lowerBound + Self.probeLag : .distantFuture
@@ -245,7 +245,7 @@ struct TwinVerdicts {
       return isUnknown ? onMixedEndpoints : .violation
     }
     if twins.kind == .headless || twins.kind == .datagrams { return onStaleList(route, of: remote) }
-    // `docs/reference/health.md`: a node avoids an endpoint that has not answered it for 5 s.
+    // `docs/reference/routing.md#probes`: a node avoids an endpoint that has not answered it for 5 s.
     if let start = unansweredSince[route.node]?[route.address], now < start + Self.avoidance {
       return .allowed
     }

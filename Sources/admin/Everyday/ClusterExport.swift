@@ -108,7 +108,7 @@ package struct ClusterExport: Sendable {
     }
     for slice in slices { try await writers.finish(in: slice) }
     session.print(
-      "Pods call \(service.name).\(service.namespace), or \(service.clustersetName) in a slice without ordinary names\n"
+      "Pods call \(service.name).\(service.namespace), or \(service.clustersetName) in a slice without cluster.local names\n"
     )
   }
 

@@ -16,7 +16,7 @@ package struct HostResolver: Sendable {
   private static let list = "/etc/resolv.conf"
   private static let dropIn = "/etc/systemd/resolved.conf.d/starling.conf"
   private static let byHand: TerminalText =
-    "Run the same command with --no-resolver, or `setup` without --resolver, and let your resolver forward the zones: see docs/guides/resolvers.md."
+    "Run the same command with --no-resolver, or `setup` without --resolver, and let your resolver forward the zones: see docs/reference/dns.md#resolvers."
 
   /// - Parameter zones: those of the ClusterSet; empty if they are not known yet.
   package init(servers: [IPEndpoint], zones: [String]) {
@@ -44,7 +44,7 @@ package struct HostResolver: Sendable {
   package func check() async throws -> IPEndpoint {
     guard let server else {
       throw AdminError(
-        .failed, "the peer has no name server",
+        .failed, "the peer has no DNS server",
         fix: "Run the same command with --dns-listen 127.0.0.1:53.")
     }
     if Self.usesResolved {
@@ -116,9 +116,9 @@ package struct HostResolver: Sendable {
     else {
       throw AdminError(
         .failed,
-        "systemd-resolved has global name servers, or none on a link, so other names could fail; nothing was changed",
+        "systemd-resolved has global DNS servers, or none on a link, so other names could fail; nothing was changed",
         fix:
-          "Give a link your name servers instead; `resolvectl dns` shows them. Or run the same command with --no-resolver. See docs/guides/resolvers.md#systemd-resolved."
+          "Give a link your DNS servers instead; `resolvectl dns` shows them. Or run the same command with --no-resolver. See docs/reference/dns.md#systemd-resolved."
       )
     }
   }

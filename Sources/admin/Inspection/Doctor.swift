@@ -53,7 +53,7 @@ package struct Checkup: Sendable {
   }
 
   private func describe(_ hint: Hint) -> TerminalText {
-    "hint \(session.output(.strong, hint.code)) in \(hint.cluster)\n  found: \(hint.message)\n  cure:  \(hint.advice)\n\n"
+    "hint \(session.output(.strong, hint.code)) in \(hint.cluster)\n  found: \(hint.message)\n  fix:   \(hint.advice)\n\n"
   }
 
   private func describe(_ finding: Finding) -> TerminalText {
@@ -65,7 +65,7 @@ package struct Checkup: Sendable {
     for (index, line) in finding.lines.enumerated() {
       out += index == 0 ? "  found: \(line)\n" : "         - \(line)\n"
     }
-    if !finding.advice.isEmpty { out += "  cure:  \(finding.advice)\n" }
+    if !finding.advice.isEmpty { out += "  fix:   \(finding.advice)\n" }
     if !finding.command.isEmpty { out += "  run:   \(finding.command)\n" }
     return out + "\n"
   }

@@ -137,7 +137,7 @@ package struct NameTest {
           add(
             .ok, "this host exports to the slice",
             "note: its own resolver does not find the name (\(lookup.detail)), which only clients "
-              + "need; see docs/guides/resolvers.md, and test a client with --from", "")
+              + "need; see docs/reference/dns.md#resolvers, and test a client with --from", "")
           (place, results) = ("the peer's host", try await probeFromPeer(client, port: port))
         } else {
           (place, results) = (origin ?? "this host", answers)
@@ -161,7 +161,7 @@ package struct NameTest {
       let outcome: APIExplainStep.Outcome =
         result.outcome == .passed ? .ok : result.outcome == .failed ? .failed : .skipped
       if result.check == "dns" {
-        add(outcome, "the name server answers \(place)", result.detail, cure)
+        add(outcome, "the DNS server answers \(place)", result.detail, cure)
       } else if result.check == Prober.systemCheck {
         add(
           outcome == .failed ? .failed : .warning, "the programs of \(place) get the same answer",

@@ -23,7 +23,7 @@ public struct AdmissionTrial: Hashable, Sendable {
   /// The part of Starling that an object stands for.
   public enum Part: String, CaseIterable, Hashable, Sendable {
     case namespace
-    case names = "standby name server"
+    case names = "standby DNS server"
     case peers
     case gateways
     case agents = "node agents"

@@ -79,8 +79,8 @@ public enum RemovalObjects {
         starling-node --remove --cni-conf "$1"
         test ! -w "$2" || rm -f "$2/starling-cni" "$2/.starling-cni"
       fi
-      for folder in /var/lib/starling /run/starling; do
-        rm -rf $folder || busybox grep -q " $folder " /proc/mounts
+      for directory in /var/lib/starling /run/starling; do
+        rm -rf $directory || busybox grep -q " $directory " /proc/mounts
       done
       """
     let mounts = folders.map { name, path in

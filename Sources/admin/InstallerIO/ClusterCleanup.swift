@@ -84,7 +84,7 @@ struct ClusterCleanup: Sendable {
     if try await client.delete(.statefulSets, PeerSet.key) {
       ended.append(PeerSet(facts).replicas > 1 ? "peers" : "peer")
     }
-    if try await client.delete(.deployments, PeerSet.names) { ended.append("standby name server") }
+    if try await client.delete(.deployments, PeerSet.names) { ended.append("standby DNS server") }
     if try await client.delete(.daemonSets, ObjectKey(namespace: home, name: "starling-node")) {
       ended.append("node agents")
     }

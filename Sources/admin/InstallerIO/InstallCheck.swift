@@ -37,7 +37,7 @@ struct InstallCheck: Sendable {
     for site in sites where try await !site.client.resolvesSlices() {
       guard !site.survey.hasOnlyNodeDNS else {
         progress.step(
-          "\(site.client.context): EKS Auto Mode cannot forward \(zones), so its Pods have to use ordinary names"
+          "\(site.client.context): EKS Auto Mode cannot forward \(zones), so its Pods have to use cluster.local names"
         )
         continue
       }
@@ -48,7 +48,7 @@ struct InstallCheck: Sendable {
     }
     for site in sites where site.survey.hasNodeDNS && !site.survey.hasOnlyNodeDNS {
       progress.step(
-        "\(site.client.context): warning: Pods on the nodes of EKS Auto Mode cannot resolve \(zones), only ordinary names"
+        "\(site.client.context): warning: Pods on the nodes of EKS Auto Mode cannot resolve \(zones), only cluster.local names"
       )
     }
     guard request.isChecked, all.count > 1 else {

@@ -110,12 +110,12 @@ struct PlanExecutor: Sendable {
       if let started, started.isReady,
         (try? await client.apply(StandbyObjects.endpoints(of: started))) != nil
       {
-        return progress.step("\(client.context): a standby name server is ready")
+        return progress.step("\(client.context): a standby DNS server is ready")
       }
       try await client.delete(.pods, StandbyObjects.key)
     }
     progress.step(
-      "\(client.context): no standby name server starts; lookups can fail while the peer restarts")
+      "\(client.context): no standby DNS server starts; lookups can fail while the peer restarts")
   }
 
   private func stopStandby() async throws {

@@ -21,7 +21,8 @@ struct ReleaseFolder: Sendable {
       let bytes = try TextFile.readBytes("\(path)/\(name)", limit: Self.archiveLimit)
       guard sums.contains("\(Sodium.sha256(bytes).hex)  \(name)") else {
         throw .usage(
-          "\(path)/\(name) does not match its checksum in SHA256SUMS", fix: "Copy the folder again."
+          "\(path)/\(name) does not match its checksum in SHA256SUMS",
+          fix: "Copy the directory again."
         )
       }
       archives.append(bytes)

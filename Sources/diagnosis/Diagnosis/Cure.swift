@@ -20,7 +20,7 @@ struct Cure {
           ? "" : " If the peer is gone for good, revoke its key: `starling revoke`.")
     case .clusterRebuilt:
       "Replace the cluster's peers. Then start the new peer with an empty data directory, and join with the token "
-        + "that this command prints: see docs/guides/replace-a-cluster.md."
+        + "that this command prints: see docs/guides/recovery.md#replace-a-cluster."
     case .gossipUDPBlocked, .tunnelDown, .tunnelDetour:
       facts.addressFault?.advice(port: port)
         ?? "Allow UDP to \(port), also in firewalls in front of the host."
@@ -87,7 +87,7 @@ struct Cure {
       "On the server, route the slice through this host\(routeBack.text ?? ""). "
         + "If that route exists, allow the range in the server's firewall."
     case .spreadShort:
-      "Correct the entry, or give its clusters room or consent. `explain` has the cure for each cluster."
+      "Correct the entry, or give its clusters room or consent. `explain` has the fix for each cluster."
     case .spreadLimited:
       "Correct what the message names, or leave the cluster out of the spread's `order`."
     case .olderSigner:
@@ -114,12 +114,12 @@ struct Cure {
     case .routeConflict: "Delete the route, or give the slice another `cidr`."
     case .rangeOverlap: "Give the slice another `cidr`."
     case .resolverNotForwarding:
-      "Forward the zones to the peer: run `starling up --resolver` on the host, or see docs/guides/resolvers.md."
+      "Forward the zones to the peer: run `starling up --resolver` on the host, or see docs/reference/dns.md#resolvers."
     case .resolverNotAllowed: "Set `standalone.dns.clients: all`, and restart starlingd."
     case .endpointsStale:
       "Cure this cluster's other findings, so that its peers can follow the change."
     case .failbackStalled:
-      "Delete the borrowed endpoints. A peer creates them again when it can write to the API server."
+      "Delete the remote endpoints. A peer creates them again when it can write to the API server."
     case .apiServerUnreachable: "Check the API server, and NetworkPolicies in the peer's namespace."
     case .watchFailing: "Fix the API server's error for this type. The peer keeps trying."
     case .objectIgnored: "Delete the objects, or make them smaller."

@@ -18,7 +18,7 @@ public struct Hint: Codable, Hashable, Sendable {
         code: "GROForwardingOff", cluster: cluster,
         message: "rx-udp-gro-forwarding is off on the nodes of its gateways: \(list)",
         advice:
-          "For faster bulk transfers, run `starling install --udp-gro-forwarding` for the cluster (Helm: nodeAgent.udpGROForwarding). See docs/guides/platforms.md#faster-bulk-transfers."
+          "For faster bulk transfers, run `starling install --udp-gro-forwarding` for the cluster (Helm: nodeAgent.udpGROForwarding). See docs/reference/platforms.md#faster-bulk-transfers."
       )
     }
   }

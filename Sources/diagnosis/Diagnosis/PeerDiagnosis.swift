@@ -96,7 +96,7 @@ public struct PeerDiagnosis: Sendable {
     let chains = FirewallChain.all(inPaths: inputChains[...])
     out += silentNameServers.map { server, detail, isMissing in
       isMissing
-        ? Finding(.addressMissing, "address/\(server.address)", "the name server waits for it")
+        ? Finding(.addressMissing, "address/\(server.address)", "the DNS server waits for it")
         : Finding(
           .nameServerSilent, "port/\(server.port)", detail,
           facts: Facts(transport: .udp, port: server.port, inputChains: chains))

@@ -59,20 +59,20 @@ public struct ResolverSetup: Hashable, Sendable {
 
   /// The advice for a client whose files are not known.
   public static let generalCure =
-    "If `starling doctor` finds no fault, the client's resolver has to forward the zone to the peer: see docs/guides/resolvers.md. On the peer's host, `starling up --resolver` does that."
+    "If `starling doctor` finds no fault, the client's resolver has to forward the zone to the peer: see docs/reference/dns.md#resolvers. On the peer's host, `starling up --resolver` does that."
 
   /// The advice if programs do not find the names of slices.
   public var cure: String {
     if usesResolved {
       return "This host uses systemd-resolved. Set DNS= to the peer's address and "
-        + "Domains=~slice.local ~clusterset.local: see docs/guides/resolvers.md#systemd-resolved. "
+        + "Domains=~slice.local ~clusterset.local: see docs/reference/dns.md#systemd-resolved. "
         + "On the peer's host, `starling up --resolver` does that."
     }
     guard !sources.isEmpty, sources.filter({ $0 != "files" }).first != "dns" else {
       return Self.generalCure
     }
     return
-      "Forward the zone to the peer (see docs/guides/resolvers.md), and put dns before the modules that "
+      "Forward the zone to the peer (see docs/reference/dns.md#resolvers), and put dns before the modules that "
       + "answer for .local in /etc/nsswitch.conf, which has: hosts: \(sources.joined(separator: " "))"
   }
 

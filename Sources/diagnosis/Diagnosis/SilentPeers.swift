@@ -124,7 +124,7 @@ struct SilentPeers {
     ).sorted()
     let names =
       isKubernetes
-      ? "its clients get names only while a standby name server runs" : "its clients get no names"
+      ? "its clients get names only while a standby DNS server runs" : "its clients get no names"
     let working = tunnelWitnesses
     let tunnels = [
       cut.isEmpty ? nil : "no tunnel from \(cut.joined(separator: ", ")) answers",

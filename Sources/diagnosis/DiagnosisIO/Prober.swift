@@ -69,7 +69,7 @@ package struct Prober: Sendable {
       }
     }
     throw ProbeError(
-      servers.isEmpty ? "no name server is configured" : problems.joined(separator: "; "))
+      servers.isEmpty ? "no DNS server is configured" : problems.joined(separator: "; "))
   }
 
   /// Returns at least one address of a name, or throws.

@@ -288,7 +288,7 @@ struct NodeKernel {
     } catch {
       _ = try? hostTables.load(plan.diversionBlocks)
       return "\(error); without Linux 5.4 and its modules nft_numgen and nft_hash, "
-        + "a Service's own Pods keep their share of its ordinary name, and where only other clusters may serve, this node uses one endpoint"
+        + "a Service's own Pods keep their share of its cluster.local name, and where only other clusters may serve, this node uses one endpoint"
     }
   }
 

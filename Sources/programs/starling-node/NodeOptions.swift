@@ -18,13 +18,13 @@ struct NodeOptions {
   var asksForHelp = false
 
   static let usage = """
-    usage: starling-node [--document FILE] [--state FOLDER] [--socket FILE] [--netns NAME]
-                         [--cni-conf FOLDER] [--cni-bin FOLDER] [--remove]
+    usage: starling-node [--document FILE] [--state DIRECTORY] [--socket FILE] [--netns NAME]
+                         [--cni-conf DIRECTORY] [--cni-bin DIRECTORY] [--remove]
            starling-node --prepare-gateway
 
     Configures this node's network from the document and follows its changes. --remove deletes
     everything that the agent made. While a slice has overlay pod, the agent adds starling-cni to
-    the runtime's list in --cni-conf, and copies it from its own folder to --cni-bin.
+    the runtime's list in --cni-conf, and copies it from its own directory to --cni-bin.
     --prepare-gateway sets the kernel settings of a gateway's Pod, and exits.
     With \(GRODevices.variable)=true, the agent turns rx-udp-gro-forwarding on while its node
     runs a gateway.

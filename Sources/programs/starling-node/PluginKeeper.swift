@@ -68,7 +68,7 @@ struct PluginKeeper {
       try deleteProgram()
     } catch {
       guard error.code == EROFS else { throw error }
-      say("\(program) stays, unused, because its folder is read-only")
+      say("\(program) stays, unused, because its directory is read-only")
     }
   }
 

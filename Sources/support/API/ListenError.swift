@@ -32,12 +32,12 @@ public struct ListenError: Error, Hashable, Sendable, CustomStringConvertible {
     case EACCES, EPERM:
       reason = "permission denied"
       fix =
-        "use a port above 1023, a folder that this user can write, or run as a user with that permission"
+        "use a port above 1023, a directory that this user can write, or run as a user with that permission"
     case EEXIST, ELOOP:
       reason = "the path exists and is not a socket"
       fix = "remove it, or set \(option)"
     case ENOENT, ENOTDIR:
-      reason = "the folder does not exist"
+      reason = "the directory does not exist"
       fix = "create it, or set \(option)"
     default:
       reason = String(cString: strerror(code))

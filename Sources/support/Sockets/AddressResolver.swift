@@ -107,7 +107,7 @@ public final class AddressResolver: Sendable {
       let late = self.state.withLock {
         $0.clusters[cluster]?[text]?.waiting.removeValue(forKey: number)
       }
-      late?.resume(returning: .failure(.unresolvable(text, "no name server answered in time")))
+      late?.resume(returning: .failure(.unresolvable(text, "no DNS server answered in time")))
     }
   }
 

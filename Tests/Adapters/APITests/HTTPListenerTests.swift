@@ -75,7 +75,7 @@ import Testing
     let error = await failure(listeners().unix(path + ".txt"))
     #expect(error?.reason == "the path exists and is not a socket")
     let missing = await failure(listeners().unix(directory + "/none/api.sock"))
-    #expect(missing?.reason == "the folder does not exist")
+    #expect(missing?.reason == "the directory does not exist")
   }
 
   @Test func withoutACertificateConnectionsEndAtOnce() async throws {

@@ -15,7 +15,7 @@ extension RouteWorld {
     for part in world.objects.list(K8s.EndpointSlice.self) where ObjectDiffer.isOurs(part.object) {
       let service = part.labels["starling.dev/import"] ?? part.labels[MCS.serviceNameLabel] ?? ""
       let isOrdinary = part.labels[ObjectNames.serviceName] == service
-      out["\(service): \(isOrdinary ? "ordinary name" : "import")", default: []]
+      out["\(service): \(isOrdinary ? "cluster.local name" : "import")", default: []]
         .append(Self.line(part))
     }
     let parts = world.networks.values.flatMap { $0["slices"]?.array ?? [] }

@@ -16,7 +16,8 @@ from . import images, machine, programs, registry, world
 from .cluster import Cluster
 from .traits import JSON, Traits
 
-NAMESPACE = "shop"
+# Not `shop`, which the manual creates.
+NAMESPACE = "demo"
 URL = f"http://web.{NAMESPACE}.svc.clusterset.local:8080/"
 GREETING = "hello from eu"
 CLIENTS = {"grpc": "gRPC calls", "grpc-stream": "a gRPC stream", "postgres": "a PostgreSQL pool",

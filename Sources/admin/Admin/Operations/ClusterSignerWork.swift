@@ -28,7 +28,7 @@ extension AdminSession {
           .failed,
           "cluster \(cluster) publishes the key \(key.short), which has other grants; nothing was sent",
           fix:
-            "See `starling get grants`, and give the cluster a new key: docs/guides/slices-with-kubectl.md"
+            "See `starling get grants`, and give the cluster a new key: docs/examples/slices-with-kubectl.md#replace-the-key"
         )
       }
       return key

@@ -31,7 +31,7 @@ public struct ContextRestoration: Sendable {
       throw AdminError(
         .failed,
         "\(session.context.path) names another ClusterSet, \(known.name) (\(known.id.short)); nothing was changed",
-        fix: "Give a new context file, in a folder of its own, with --config.")
+        fix: "Give a new context file, in a directory of its own, with --config.")
     }
     var clusters: [(cluster: String, context: String)] = []
     for (context, address) in zip(contexts, addresses) {
@@ -113,7 +113,7 @@ public struct ContextRestoration: Sendable {
         guard try ClusterSetMaker.read(path).id == genesis.id else {
           throw AdminError(
             .failed, "\(path) is the genesis of another ClusterSet; nothing was changed",
-            fix: "Give a new context file, in a folder of its own, with --config.")
+            fix: "Give a new context file, in a directory of its own, with --config.")
         }
       } else {
         try TextFile.makeDirectory(context.folder)

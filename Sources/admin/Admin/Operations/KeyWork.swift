@@ -80,7 +80,7 @@ extension AdminSession {
     let exists = AdminError(
       .failed,
       "\(context.genesis == nil ? genesisFile : context.path): a ClusterSet already exists",
-      fix: "Create another one with its own context: --config FILE --out FOLDER.")
+      fix: "Create another one with its own context: --config FILE --out DIRECTORY.")
     guard context.genesis == nil else {
       mark.remove()
       throw exists

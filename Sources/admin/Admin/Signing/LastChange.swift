@@ -112,7 +112,7 @@ struct LastChange: Sendable {
     }
     let age = Age.text(APITime(changeset.time), now: now)
     let origin =
-      "takes back \(changeset.id.short) (age \(age), key \(changeset.author.short)), "
+      "undoes \(changeset.id.short) (age \(age), key \(changeset.author.short)), "
       + "whose message was \"\(changeset.message)\""
     plan.notes =
       [origin] + contested.map { "\($0) gets the value of a concurrent edit" } + plan.notes

@@ -63,7 +63,7 @@ public struct ManifestFile: Sendable {
     }
     for path in expanded {
       guard !Files.exists("\(path)/.") else {
-        throw .usage("\(path): the folder has no .yaml, .yml or .json file")
+        throw .usage("\(path): the directory has no .yaml, .yml or .json file")
       }
       out += try parse(try TextFile.read(path), file: path == "-" ? "standard input" : path)
     }

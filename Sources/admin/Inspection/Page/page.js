@@ -108,7 +108,7 @@ function findings() {
   isAsking ? "Asking all peers" : data.checkError ? toned("error", `Cannot check: ${data.checkError}`) : []);
   $("findings").closest("section").classList.toggle("stale", Boolean(reason));
   if (!data.doctor) return;
-  table("findings", ["Severity", "Code", "Cluster", "Found", "Cure"], data.doctor.findings.map(finding => [
+  table("findings", ["Severity", "Code", "Cluster", "Found", "Fix"], data.doctor.findings.map(finding => [
     toned(finding.severity, finding.severity), finding.code, finding.cluster || "any",
     [`${finding.object}: ${finding.message}`, finding.evidence?.length ? html("ul", {}, finding.evidence.map(line => html("li", {}, line))) : ""],
     [finding.advice, finding.command && html("code", {}, finding.command)]]),
@@ -350,7 +350,7 @@ function panels() {
   clusters();
   changes();
   certificates();
-  table("conflicts", ["Subject", "Conflict", "Cure"], data.conflicts.map(one => [one.subject, one.detail, one.fix]), "No conflicts.");
+  table("conflicts", ["Subject", "Conflict", "Fix"], data.conflicts.map(one => [one.subject, one.detail, one.fix]), "No conflicts.");
 }
 
 const load = async path => (await fetch(path, {signal: AbortSignal.timeout(REQUEST_TIMEOUT)})).json();

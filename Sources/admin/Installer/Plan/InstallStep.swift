@@ -6,7 +6,7 @@ public enum InstallStep: Hashable, Sendable {
   /// A part of an uninstall, whose objects are known only when the part before it has ended.
   public enum Removal: String, CaseIterable, Hashable, Sendable {
     case names = "take the slices' names out of the cluster's DNS"
-    case workloads = "end the peers, the standby name server, the node agents and the gateways"
+    case workloads = "end the peers, the standby DNS server, the node agents and the gateways"
     case made = "delete the imports and all else that the peers have made"
     case nodes = "clean the nodes"
     case data = "delete the peers' keys and data, and Starling's objects"
@@ -53,7 +53,7 @@ extension ObjectID {
   public var title: String {
     switch (type, key.name) {
     case (.statefulSets, PeerSet.key.name): "the peers"
-    case (.deployments, PeerSet.names.name): "the standby name servers"
+    case (.deployments, PeerSet.names.name): "the standby DNS servers"
     case (.daemonSets, Release.agents.key.name): "the node agents"
     default: "the \(type.kind) \(key.name)"
     }

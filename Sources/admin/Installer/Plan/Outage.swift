@@ -25,7 +25,7 @@ public struct Outage: Hashable, Sendable, CustomStringConvertible {
     let standIns =
       release.knowsStandIns ? [] : facts.services.filter { $0.labels[ObjectNames.standIn] != nil }
     return standIns.map(\.key).sorted().map {
-      Outage("leaves clients here without a way to the service \($0) by its ordinary name")
+      Outage("leaves clients here without a way to the service \($0) by its cluster.local name")
     } + (release.knowsSpreads ? [] : stoppedDeployments(facts))
   }
 

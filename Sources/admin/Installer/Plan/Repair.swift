@@ -124,7 +124,7 @@ public struct Repair: Sendable {
           remaining.append(
             .init(
               "no ready node reaches the volume of \(pod.name), which may have the only copy of its key or state",
-              fix: "Bring the node back, or see docs/guides/replace-a-cluster.md."))
+              fix: "Bring the node back, or see docs/guides/recovery.md#replace-a-cluster."))
           continue
         }
         findings.append("no ready node reaches the volume of \(pod.name)")

@@ -40,9 +40,9 @@ public struct PlatformChoices: Hashable, Sendable {
     for (flag, folder) in [("--cni-bin-dir", cniBinFolder), ("--cni-conf-dir", cniConfFolder)] {
       guard let folder, !CNIFolders.isAllowed(folder) else { continue }
       return .init(
-        "\(flag) \(folder) cannot be a CNI folder",
+        "\(flag) \(folder) cannot be a CNI directory",
         fix:
-          "Give the folder's absolute path on the nodes, at least two levels deep, such as /var/lib/cni/bin."
+          "Give the directory's absolute path on the nodes, at least two levels deep, such as /var/lib/cni/bin."
       )
     }
     return allowedAnnotations.first { !LabelRules.isKey($0) }.map {

@@ -121,7 +121,7 @@ extension ChangesetStore {
     }
     guard let folder = made else {
       throw StorageError.unusable(
-        path: parent, reason: "\(SystemError.last.reason); name another folder in TMPDIR")
+        path: parent, reason: "\(SystemError.last.reason); name another directory in TMPDIR")
     }
     defer {
       for name in (try? Files.names(in: folder)) ?? [] { unlink("\(folder)/\(name)") }

@@ -39,13 +39,14 @@ public enum PluginObstacle: Error, Hashable, Sendable, CustomStringConvertible {
 
   private var cure: String {
     switch self {
-    case .noList: "Name the runtime's folder (--cni-conf; Helm: nodeAgent.cni.confFolder)"
+    case .noList: "Name the runtime's directory (--cni-conf; Helm: nodeAgent.cni.confFolder)"
     case .invalid: "Correct the file"
     case .singlePlugin: "Make it a .conflist"
     case .symbolicLink: "Put the file itself there"
     case .version: "Use one of \(CNIVersion.allCases.map(\.rawValue).joined(separator: ", "))"
-    case .otherFolder: "Name the runtime's folder (--cni-bin; Helm: nodeAgent.cni.binFolder)"
-    case .failed: "Give the runtime CNI folders that can be written and run (Helm: nodeAgent.cni)"
+    case .otherFolder: "Name the runtime's directory (--cni-bin; Helm: nodeAgent.cni.binFolder)"
+    case .failed:
+      "Give the runtime CNI directories that can be written and run (Helm: nodeAgent.cni)"
     case .rewritten: "Stop that (Cilium: cni.exclusive=false) and restart the agent"
     }
   }

@@ -26,7 +26,7 @@ extension Explanation {
         fix: "Names are SERVICE.NAMESPACE.svc.ZONE, or an alias of a slice.")
       return
     }
-    if let problem = local.namingProblem { add(.failed, "the name server answers", problem) }
+    if let problem = local.namingProblem { add(.failed, "the DNS server answers", problem) }
     if known == nil, !local.isConfirmed {
       add(
         .failed, "this peer's state is confirmed",
@@ -51,7 +51,7 @@ extension Explanation {
       }
     } else if let known, known.copy == nil, Self.isMisspelled(name, of: known, local) {
       add(
-        .failed, title, "the name server has no such name for \(known.service.service)",
+        .failed, title, "the DNS server has no such name for \(known.service.service)",
         fix: Self.advice(for: known.service.service, local))
     }
     if let known, ordinary == nil, labels.contains("svc") { explainOwner(of: known, local) }
@@ -228,7 +228,8 @@ extension Explanation {
       add(
         imported.clusters.contains(local.cluster) ? .warning : .failed,
         "Pods of other clusters can be reached by name", "this cluster has no node agents",
-        fix: "Export a Service with a ClusterIP: see docs/guides/gateway-path.md.")
+        fix: "Export a Service with a ClusterIP: see docs/reference/platforms.md#gateway-only-mode."
+      )
     }
     if let export = copy.flatMap(imported.export(of:)) {
       return explain(copy: export, of: imported, in: slice, local)

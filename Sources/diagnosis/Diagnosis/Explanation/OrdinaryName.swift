@@ -30,7 +30,7 @@ extension Finding {
 }
 
 extension Explanation {
-  private static let ordinaryTitle = "the ordinary name leads to the slice"
+  private static let ordinaryTitle = "the cluster.local name leads to the slice"
 
   /// Whether the question is about an ordinary name whose Service does not get all endpoints of the slice.
   var endsAtLocalService: Bool {
@@ -45,7 +45,7 @@ extension Explanation {
     let other = "Or use \(name.standardName)."
     guard let services = local.services else {
       return add(
-        .failed, title, "only Kubernetes clusters have ordinary names",
+        .failed, title, "only Kubernetes clusters have cluster.local names",
         fix: "Use \(name.standardName).")
     }
     let turnOn = "Set dns.ordinaryNames: starling edit slice \(slice.name). \(other)"
@@ -77,7 +77,7 @@ extension Explanation {
       add(
         .failed, title, "the peer has not created the Service \(service)",
         fix:
-          "It may leave the name to its owner, or spare a quota: see docs/guides/ordinary-names.md, and "
+          "It may leave the name to its owner, or spare a quota: see docs/reference/kubernetes.md#stand-in-services, and "
           + "kubectl -n \(service.namespace) describe serviceimport \(service.name)")
     case .missing: add(.failed, title, "this cluster has no Service \(service)", fix: turnOn)
     case .own where !slice.dns.ordinaryNames:

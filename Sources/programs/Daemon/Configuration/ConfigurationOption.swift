@@ -78,7 +78,7 @@ public struct ConfigurationOption: Hashable, Sendable {
   public static let all: [ConfigurationOption] = [
     .init(
       "dataDir", .path(limit: pathLimit), "/var/lib/starling",
-      "Folder for the store, the keys and the API socket."),
+      "Directory for the store, the keys and the API socket."),
     .init("cluster", .label, nil, "This cluster's name. Default: the join token's."),
     .init(
       "listen", .endpoint, "[::]:7946", "Address for gossip, UDP and TCP. [::] is IPv4 and IPv6."),
@@ -133,10 +133,10 @@ public struct ConfigurationOption: Hashable, Sendable {
       "YAML file of services and workloads. Changes apply at once."),
     .init(
       "standalone.dns.listen", .list(.endpoint), [],
-      "Addresses of the name server for slices, UDP and TCP."),
+      "Addresses of the DNS server for slices, UDP and TCP."),
     .init(
       "standalone.dns.clients", .choice(["workloads", "all"]), "workloads",
-      "Clients of the name server: workloads of the services file, or all (for a resolver such as dnsmasq)."
+      "Clients of the DNS server: workloads of the services file, or all (for a resolver such as dnsmasq)."
     ),
     .init(
       "standalone.interfacePrefix", .label, "star",
@@ -175,7 +175,7 @@ public struct ConfigurationOption: Hashable, Sendable {
     ),
     .init(
       "kubernetes.dns.listen", .list(.endpoint), [],
-      "Addresses of the name server for slices, UDP and TCP."
+      "Addresses of the DNS server for slices, UDP and TCP."
     ),
     .init(
       "kubernetes.dns.adapter", .choice(["none", "coredns", "coredns-custom", "kube-dns"]), "none",

@@ -32,7 +32,7 @@ enum StandbyFailover {
       let actions = keeper.actions(objects, changed: changed, now: now)
       for action in actions where !announced.contains(action.id) {
         logger.notice(
-          "no peer has followed the Service's Pods; switching its borrowed endpoints",
+          "no peer has followed the Service's Pods; switching its remote endpoints",
           metadata: ["object": "\(action.id)"])
       }
       announced = Set(actions.map(\.id))

@@ -45,7 +45,7 @@ public enum HostRemoval {
       settings.map { "turned off net.\($0.split(separator: "/").joined(separator: "."))" }
       + ranges.sorted().map { "deleted the route and the routing rule for \($0)" }
       + tables.map { "deleted the nftables table \($0)" }
-    return lines.isEmpty ? "nothing to take back" : lines.joined(separator: "\n")
+    return lines.isEmpty ? "nothing to undo" : lines.joined(separator: "\n")
   }
 
   /// Returns who the peer of a data directory is; `nil` if it has joined nothing.

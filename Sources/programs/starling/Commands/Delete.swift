@@ -33,7 +33,8 @@ struct Delete: AsyncParsableCommand {
   @Option(
     name: [.customShort("f"), .customLong("file")],
     help: ArgumentHelp(
-      "Delete the slices of this manifest or folder. May be given several times.", valueName: "file"
+      "Delete the slices of this manifest or directory. May be given several times.",
+      valueName: "file"
     ),
     completion: .file(extensions: ["yaml", "yml"]))
   var files: [String] = []

@@ -27,7 +27,7 @@ struct Import: AsyncParsableCommand {
 
     @OptionGroup var input: Input
     @Option(help: "Name of the slice.") var slice = "submariner"
-    @Option(help: "A private range that no cluster uses.") var cidr: String
+    @Option(help: "A private CIDR that no cluster uses.") var cidr: String
     @OptionGroup var common: CommonOptions
 
     func run() async throws {

@@ -27,7 +27,8 @@ struct Init: AsyncParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "Folder for the keys and the genesis. Default: that of the context file.", valueName: "folder"
+      "Directory for the keys and the genesis. Default: that of the context file.",
+      valueName: "directory"
     ),
     completion: .directory)
   var out: String?

@@ -25,7 +25,7 @@ struct Install: AsyncParsableCommand {
         starling install --context eu --print            # print the objects
         starling install --print                         # those that all clusters get
 
-      The images come from a registry, or from the folder that `deploy/release` made:
+      The images come from a registry, or from the directory that `deploy/release` made:
         starling install --context eu --context us --registry registry.example.org
         starling install --context eu --context us --from release-files
       """)

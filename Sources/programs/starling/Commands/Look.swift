@@ -86,7 +86,7 @@ struct Explain: AsyncParsableCommand {
     abstract: "Explain why a name, slice, tunnel or spread fails.",
     discussion: """
       Checks each step from the signed change to the packet. For a failed step it prints what to do. \
-      For a name it then asks the name server and connects: from --from, else from this host if it is \
+      For a name it then asks the DNS server and connects: from --from, else from this host if it is \
       a workload, else from a standalone peer's host.
 
       Example:

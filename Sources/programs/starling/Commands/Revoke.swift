@@ -6,9 +6,8 @@ struct Revoke: AsyncParsableCommand {
     commandName: "revoke",
     abstract: "Revoke a key's grants.",
     discussion: """
-      Lists the changes that the key signed and asks which to keep. All others, and all that it \
-      signs later with any date, are void at once in all clusters. A kept grant keeps the changes \
-      under it.
+      Lists the changes that the key signed and asks which to keep. The others are undone, and the key can make no new \
+      ones. A cluster that is cut off applies the revocation when it reconnects. A kept grant keeps the changes under it.
 
       Example, a colleague leaves, and all changes stay:
         starling trust revoke 5f0c1a --keep all

@@ -4,7 +4,7 @@ import ArgumentParser
 struct Rollback: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "rollback",
-    abstract: "Take back the last change of a slice, also its deletion.",
+    abstract: "Undo the last change of a slice, also its deletion.",
     discussion: """
       Shows the plan and signs the previous version as a new change, so a second rollback takes \
       back the first. Members get their former blocks. Clusters that were removed from the \

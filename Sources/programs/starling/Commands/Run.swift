@@ -41,7 +41,8 @@ struct Restore: ParsableCommand {
   var file: String
 
   @Option(
-    help: ArgumentHelp("The daemon's data directory.", valueName: "folder"), completion: .directory)
+    help: ArgumentHelp("The daemon's data directory.", valueName: "directory"),
+    completion: .directory)
   var dataDir: String
 
   @Flag(name: [.customShort("y"), .long], help: "Skip the confirmation prompt.")

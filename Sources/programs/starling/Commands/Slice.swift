@@ -18,7 +18,7 @@ struct Slice: AsyncParsableCommand {
       commandName: "create", abstract: "Create a slice.",
       discussion: """
         Without options, the slice has all clusters with all their namespaces, and a range that none of them uses. \
-        Like the slice of `install`, it has ordinary names, lets traffic follow replicas, and allows front doors.
+        Like the slice of `install`, it has cluster.local names, lets traffic follow replicas, and allows front doors.
 
         A Kubernetes cluster that you name with --context becomes a member, and the slice's namespaces get its label there.
 
@@ -45,7 +45,7 @@ struct Slice: AsyncParsableCommand {
 
     @Option(
       help: ArgumentHelp(
-        "The slice's private range. Default: a free one in 10.0.0.0/8.", valueName: "prefix"),
+        "The slice's CIDR. Default: a free one in 10.0.0.0/8.", valueName: "prefix"),
       transform: IPPrefix.init(typed:))
     var cidr: IPPrefix?
 

@@ -7,7 +7,7 @@ struct DataDirectoryError: Error, CustomStringConvertible {
   var isPermission: Bool
 
   var description: String {
-    "dataDir: \(path): \(reason); set dataDir to a folder that this user can write"
+    "dataDir: \(path): \(reason); set dataDir to a directory that this user can write"
   }
 }
 

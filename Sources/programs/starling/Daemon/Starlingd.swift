@@ -25,7 +25,7 @@ struct Starlingd: AsyncParsableCommand {
   @Flag(help: "Check the configuration, print all values with their sources, and exit.")
   var checkConfig = false
 
-  @Flag(help: "Take back what a stopped peer has changed on this host, and exit.")
+  @Flag(help: "Undo what a stopped peer has changed on this host, and exit.")
   var remove = false
 
   @OptionGroup(title: "Configuration") var options: DaemonOptions

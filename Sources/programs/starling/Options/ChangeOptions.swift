@@ -81,7 +81,7 @@ struct ManifestOption: ParsableArguments {
   @Option(
     name: [.customShort("f"), .customLong("file")],
     help: ArgumentHelp(
-      "A manifest, or a folder of them; `-` is standard input. May be given several times.",
+      "A manifest, or a directory of them; `-` is standard input. May be given several times.",
       valueName: "file"),
     completion: .file(extensions: ["yaml", "yml"]))
   var files: [String]

@@ -17,8 +17,8 @@ struct ImageOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "A folder of deploy/images or deploy/release. Its images are imported on every node, without a registry.",
-      valueName: "folder"))
+      "A directory of deploy/images or deploy/release. Its images are imported on every node, without a registry.",
+      valueName: "directory"))
   var from: String?
 
   var source: ImageChoice { ImageChoice(registry: registry, tag: tag, folder: from) }

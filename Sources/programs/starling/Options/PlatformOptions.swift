@@ -53,18 +53,19 @@ struct PlatformOptions: ParsableArguments {
   var dnsConfigMap: String?
 
   @Option(
-    help: ArgumentHelp("The nodes' folder of CNI plugins. Default: detected.", valueName: "path"))
+    help: ArgumentHelp("The nodes' directory of CNI plugins. Default: detected.", valueName: "path")
+  )
   var cniBinDir: String?
 
   @Option(
     help: ArgumentHelp(
-      "The nodes' folder of CNI configuration. Default: detected.", valueName: "path"))
+      "The nodes' directory of CNI configuration. Default: detected.", valueName: "path"))
   var cniConfDir: String?
 
   @Flag(
     inversion: .prefixedNo,
     help:
-      "Whether node agents mount the CNI folders, which only slices with `overlay: pod` need. Agents stay privileged. Default: yes, or as installed."
+      "Whether node agents mount the CNI directories, which only slices with `overlay: pod` need. Agents stay privileged. Default: yes, or as installed."
   )
   var cniPlugin: Bool?
 

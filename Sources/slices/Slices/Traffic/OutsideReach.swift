@@ -16,7 +16,7 @@ extension ServiceExport {
   public var strandingWarning: String {
     let cure =
       outside == .local
-      ? "a front door that reaches them: see docs/guides/front-door.md" : "traffic.frontDoor"
+      ? "a front door that reaches them: see docs/guides/ingress.md" : "traffic.frontDoor"
     return
       "the outside clients of \(service) in \(cluster) get only its Pods there, and are refused "
       + "without those; they need \(cure)"

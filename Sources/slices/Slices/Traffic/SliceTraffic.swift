@@ -1,6 +1,6 @@
 internal import Base
 
-/// The section `slice/<s>/traffic`: which clusters serve which services. `docs/guides/traffic.md` has examples.
+/// The section `slice/<s>/traffic`: which clusters serve which services. `docs/guides/failover.md` has examples.
 public struct SliceTraffic: Hashable, Sendable {
   /// The first policy that selects a service decides. Without one, affinity and `dns.policy` decide.
   public var policies: [TrafficPolicy]

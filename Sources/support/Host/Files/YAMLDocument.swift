@@ -11,7 +11,7 @@ public struct YAMLDocument: Sendable {
   public var value: Value { root.value }
   private let root: YAMLNode
 
-  // The limits of one file; docs/reference/files.md lists them.
+  // The limits of one file; docs/reference/client.md#files lists them.
   public static let maximumBytes = 16 << 20
   /// Scalars, lists and maps, with each alias counted as what it stands for.
   public static let maximumNodes = 500_000

@@ -140,7 +140,7 @@ struct StoreSalvageTests {
     return files
   }
 
-  @Test("a log of another time does not take back what the file has")
+  @Test("a log of another time does not undo what the file has")
   func staleLog() async throws {
     let old = try await killed(Self.rows[..<100])
     _ = try await fill()

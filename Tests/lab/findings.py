@@ -1,0 +1,32 @@
+"""Builds the list of findings in docs/reference/doctor.md from the comments of `FindingCode`."""
+
+import pathlib
+import posixpath
+import re
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PATH = ROOT / "docs/reference/doctor.md"
+MARK = "<!-- findings -->\n"
+
+
+def _relative(link: re.Match[str]) -> str:
+    target = posixpath.relpath(link[1], "docs/reference")
+    return "](" + ("" if target == PATH.name else target)
+
+
+def page() -> str:
+    source = (ROOT / "Sources/diagnosis/Diagnosis/FindingCode.swift").read_text()
+    cases, _, severities = source.partition("var severity")
+    warnings = re.findall(r"\.(\w+)", severities.partition(":\n      .warning")[0])
+    parts = []
+    for section, comment, case, code in re.findall(
+            r'^  // (.*)$|((?:^  ///.*\n)*)  case (\w+) = "(\w+)"', cases, re.MULTILINE):
+        if section:
+            title, _, introduction = section.partition(".")
+            parts.append(f"## {title}\n\n{introduction.strip()}".strip())
+            continue
+        if not comment:
+            raise ValueError(f"describe {code} in a comment of its case")
+        text = re.sub(r"\]\(([^)#:]+)", _relative, re.sub(r"^  /// ?", "", comment, flags=re.MULTILINE))
+        parts.append(f"### {code}\n\n*{'Warning' if case in warnings else 'Error'}.* {text.strip()}")
+    return PATH.read_text().partition(MARK)[0] + MARK + "\n" + "\n\n".join(parts) + "\n"
