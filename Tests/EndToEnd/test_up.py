@@ -99,6 +99,7 @@ def test_outside_names_resolve_for_every_client_also_while_the_peer_is_stopped(l
     eventually(lambda: "rotate" in host.attempt("starling doctor").stdout, 30, "doctor names the option")
     host.resolv_conf.write_text(before)
     eventually(lambda: "ResolverNotForwarding" in host.attempt("starling doctor").stdout, 30, "doctor sees DHCP's work")
+    assert "starling up --resolver" in host.run("starling explain shop/web", 1)
     host.run("starling up")
     assert host.resolv_conf.read_text() == edited
     host.run("systemctl stop starlingd")

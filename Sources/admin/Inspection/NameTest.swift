@@ -122,7 +122,13 @@ package struct NameTest {
           isListed ? "yes" : "it is not a workload of a namespace of the slice",
           "List it under `workloads` in the services file.")
       }
-      if let source, Prober.localAddresses.contains(source) {
+      // `starling up` has made this host a client, also if it has no namespace.
+      let isClient =
+        try origin == nil && SystemResolver.isConfigured && session.peerAddress() == .local
+      if isClient {
+        results = await Prober().requestAsPrograms(name, port: target.port, isUDP: target.isUDP)
+        (place, cure) = ("this host", SystemResolver.setup.cure)
+      } else if let source, Prober.localAddresses.contains(source) {
         // Without --from the kernel chooses the source, as it does for an application.
         let answers =
           origin == nil
