@@ -14,6 +14,7 @@ from test_helm import balancer_address
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 FIRST = "docs/start/two-clusters.md"
+NAMESPACES = ["shop", "frontend", "outside", "pay"]
 # Makes the page's next edit: it replaces the fields of each section that a block of YAML has.
 EDITOR = """
 import pathlib, sys, yaml
@@ -31,7 +32,8 @@ def run(directory, text, **variables):
     environment = dict(
         os.environ, REGISTRY=os.environ["STARLING_TEST_REGISTRY"], PATH=f"{clusters.binaries()}:{os.environ['PATH']}",
         VISUAL=f"{sys.executable} editor.py", STARLING_UNATTENDED="1", **variables)
-    print(guides.run(f"cd {directory}; set -v\n{text}", environment, timeout=800))
+    report = "trap '[ $? = 0 ] || { starling doctor || true; starling explain shop/web --context us; }' EXIT"
+    print(guides.run(f"{report}; cd {directory}; set -v\n{text}", environment, timeout=800))
 
 
 def steps(page, *sections):
@@ -47,8 +49,7 @@ class TestOnOneInstallation:
         yield
         run(tmp_path, "starling apply -f before.yaml --yes --wait")
         for context in bare:
-            installed.kubectl(
-                context, "delete", "namespaces", "shop", "frontend", "outside", "pay", "--ignore-not-found", "--wait=false")
+            installed.kubectl(context, "delete", "namespaces", *NAMESPACES, "--ignore-not-found", "--wait=false")
         for context in bare:
             installed.kubectl(context, "-n", "shop", "delete", "pods", "--all", "--grace-period=1")
         for context in bare:

@@ -13,7 +13,10 @@ INTRODUCTION = """\
 <!-- Written by Tests/lab/limits.py from the constants in the code. -->
 
 These are the sizes and times to plan with. A manifest or a file above a limit is refused. A running cluster reports a
-limit that it reaches in `starling doctor`. [Performance](performance.md) has the sizes that were tested.
+limit that it reaches in `starling doctor`.
+
+Starling is [tested](performance.md) with 100 hosts as real processes, 10,000 peers in the simulator, and clusters of
+1,000 simulated nodes. A slice has room for its `maxClusters` members, which you choose when you create it.
 """
 # By section: a Swift file with its constant, and what that limits.
 SECTIONS = {

@@ -12,7 +12,7 @@ import tempfile
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # Pages outside of docs, with their places in the site.
 OUTSIDE = {
-    "CHANGELOG.md": "changelog.md", "CONTRIBUTING.md": "internals/contributing.md",
+    "README.md": "about.md", "CHANGELOG.md": "changelog.md", "CONTRIBUTING.md": "internals/contributing.md",
     "SECURITY.md": "internals/security-policy.md", "Simulations/README.md": "internals/simulator.md"}
 LINK = re.compile(r"\[([^]]*)\]\(([^)#:]+)(#[^)]*)?\)")
 
@@ -34,7 +34,7 @@ def _relinked(path: str) -> str:
 
 def _navigation() -> list[object]:
     sections = re.findall(r"^## (.*)\n([^#]*)", _relinked("docs/README.md"), re.MULTILINE)
-    return [{"Overview": "README.md"}] + [
+    return [{"Index": "README.md"}] + [
         {title: [{name: page} for name, page, _ in LINK.findall(text)]} for title, text in sections]
 
 
