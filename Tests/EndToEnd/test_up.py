@@ -92,7 +92,7 @@ def test_outside_names_resolve_for_every_client_also_while_the_peer_is_stopped(l
     host.run(f"for _ in $(seq 30); do getent ahostsv4 {NAME}; done")
 
     host.run(f"starling up --dns-listen 127.0.0.1:53 --dns-listen {host.address}:53")
-    assert lan.lab.wan.call(dns.query, host.address, OUTSIDE_NAME) == ("REFUSED", []), "it is not an open resolver"
+    assert lan.router.call(dns.query, host.address, OUTSIDE_NAME) == ("REFUSED", []), "it is not an open resolver"
 
     edited = host.resolv_conf.read_text()
     host.resolv_conf.write_text(edited + "options rotate\n")

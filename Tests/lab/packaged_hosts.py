@@ -31,7 +31,7 @@ fi
 
 
 class Host:
-    def __init__(self, lan, name, number):
+    def __init__(self, lan: "LAN", name: str, number: int) -> None:
         self.lab, self.name, self.address = lan.lab, name, f"192.0.2.{number}"
         self.root = self.lab.directory / name
         for directory in ("run", "var/lib", "root", "www"):
@@ -44,29 +44,29 @@ class Host:
         (self.root / "etc/nsswitch.conf").write_text("hosts: files dns\n")
         (self.root / "www/index.html").write_text(name)
         self.node = self.lab.namespace(name)
-        namespaces.connect(self.lab.wan, f"to-{name}", self.node, "eth0")
-        self.lab.wan.ip(f"link set to-{name} master br0")
+        namespaces.connect(lan.router, f"to-{name}", self.node, "eth0")
+        lan.router.ip(f"link set to-{name} master br0")
         self.node.ip(f"addr add {self.address}/24 dev eth0", f"route add default via {GATEWAY}")
 
-    def command(self, line):
+    def command(self, line: str) -> list[str]:
         mounts = "".join(f"mount -n --bind {self.root}/{path} /{path}; " for path in ("etc", "var/lib", "run"))
         path = f"{self.lab.directory}/bin:{clusters.binaries()}:/usr/sbin:/usr/bin"
-        return self.node.command([
+        return list(self.node.command([
             "unshare", "--uts", "env", "-i", f"HOME={self.root}/root", f"PATH={path}", "NO_COLOR=1",
-            "bash", "-ec", f"{mounts}hostname {self.name}; cd; {line}"])
+            "bash", "-ec", f"{mounts}hostname {self.name}; cd; {line}"]))
 
-    def attempt(self, line):
+    def attempt(self, line: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             self.command(line), stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
             timeout=120 * clusters.PATIENCE)
 
-    def run(self, line, status=0):
+    def run(self, line: str, status: int = 0) -> str:
         """Returns the standard output and then the standard error."""
         done = self.attempt(line)
         assert done.returncode == status, (line, done.returncode, done.stdout, done.stderr)
         return done.stdout + done.stderr
 
-    def typed(self, line):
+    def typed(self, line: str) -> tuple[str, list[str]]:
         """Runs a command in a terminal, and returns its output and its prompts, which it answers."""
         ours, theirs = pty.openpty()
         process = subprocess.Popen(
@@ -85,19 +85,19 @@ class Host:
         assert process.wait() == 0, output
         return output, prompts
 
-    def invite(self, other):
+    def invite(self, other: "Host") -> str:
         done = self.attempt(f"starling invite {other.name}")
         assert done.returncode == 0, done.stderr
         return done.stdout.strip()
 
-    def serve(self, port=8080, address="127.0.0.1"):
+    def serve(self, port: int = 8080, address: str = "127.0.0.1") -> subprocess.Popen[bytes]:
         """Starts a web server that answers with the host's name."""
-        server = self.lab.spawn(self.node, [
+        server: subprocess.Popen[bytes] = self.lab.spawn(self.node, [
             sys.executable, "-m", "http.server", "--bind", address, "--directory", self.root / "www", str(port)])
         eventually(lambda: self.node.call(socket.create_connection, (address, port), 1), 20, "the server").close()
         return server
 
-    def state(self):
+    def state(self) -> str:
         """What a user could find changed."""
         return self.run(
             "ip -o link | cut -d: -f2; ip rule; ip route show table all | grep -v fe80; nft list ruleset; ss -Hltun; "
@@ -108,26 +108,29 @@ class Host:
 class LAN:
     """A network whose router is also its DNS server, and knows one name."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         needs.mounts()
         needs.programs("curl")
-        self.lab, self.hosts = clusters.Lab(), []
-        self.lab.wan.ip(f"addr add {GATEWAY}/24 dev br0")
+        self.lab = clusters.Lab()
+        assert self.lab.wan
+        self.router: namespaces.Namespace = self.lab.wan
+        self.hosts: list[Host] = []
+        self.router.ip(f"addr add {GATEWAY}/24 dev br0")
         script = self.lab.directory / "bin/systemctl"
         script.parent.mkdir()
         script.write_text(SYSTEMCTL)
         script.chmod(0o755)
-        self.datagrams = self.lab.wan.call(socket.socket, socket.AF_INET, socket.SOCK_DGRAM)
+        self.datagrams = self.router.call(socket.socket, socket.AF_INET, socket.SOCK_DGRAM)
         self.datagrams.bind((GATEWAY, 53))
-        self.streams = self.lab.wan.call(socket.create_server, (GATEWAY, 53))
+        self.streams = self.router.call(socket.create_server, (GATEWAY, 53))
         for serve in (self._serve_datagrams, self._serve_streams):
             threading.Thread(target=serve, daemon=True).start()
 
-    def host(self, name):
+    def host(self, name: str) -> Host:
         self.hosts.append(Host(self, name, 10 + len(self.hosts)))
         return self.hosts[-1]
 
-    def pair(self):
+    def pair(self) -> tuple[Host, Host]:
         """Returns an admin's host that exports a web server, and a host that calls it."""
         eu, us = self.host("eu-1"), self.host("us-1")
         eu.serve()
@@ -135,7 +138,7 @@ class LAN:
         us.run(f"starling up {eu.invite(us)}")
         return eu, us
 
-    def close(self):
+    def close(self) -> None:
         for host in self.hosts:
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
                 os.kill(int((host.root / "run/peer.pid").read_text()), signal.SIGKILL)
@@ -145,12 +148,12 @@ class LAN:
             server.close()
         self.lab.close()
 
-    def _serve_datagrams(self):
+    def _serve_datagrams(self) -> None:
         with contextlib.suppress(OSError):
             while (received := self.datagrams.recvfrom(512))[0]:
                 self.datagrams.sendto(_answer(received[0]), received[1])
 
-    def _serve_streams(self):
+    def _serve_streams(self) -> None:
         with contextlib.suppress(OSError):
             while True:
                 with self.streams.accept()[0] as client, client.makefile("rb") as reader:
@@ -159,7 +162,7 @@ class LAN:
                         client.sendall(struct.pack(">H", len(answer)) + answer)
 
 
-def _answer(query):
+def _answer(query: bytes) -> bytes:
     question = query[12:query.index(b"\0", 12) + 5]
     is_known = question[:-5] == b"".join(bytes([len(part)]) + part.encode() for part in OUTSIDE_NAME.split("."))
     has_record = is_known and question[-4:-2] == b"\0\1"
