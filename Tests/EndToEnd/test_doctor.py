@@ -230,7 +230,8 @@ class Doctor(fleet.FleetCase):
         self.form()
         self.apply(demo.manifest("ab"))
         self.b.export("shop", "payroll", 9, ["10.100.0.2"], "blue")
-        self.assertIn("payroll", self.expect(("EndpointUnreachable", "b"))[0]["object"])
+        findings = self.expect(("EndpointUnreachable", "b"), ("ClusterInNoSlice", "c"))
+        self.assertIn("payroll", next(one["object"] for one in findings if one["cluster"] == "b"))
         text = self.c.cli("doctor", "-o", "json", check=False).stdout
         self.assertIn("EndpointUnreachable", text)
         self.assertNotIn("payroll", text)

@@ -253,7 +253,7 @@ def test_access_rules_know_prefixes_and_the_hosts_namespace(sites):
     assert connects(containers, address, 8080, listed) is False, "the port of another service on the same loopback"
     containers.check(["ping", "-c", "1", "-W", "5", "-I", listed, address])
     assert not a.node.call(dns.query, "127.0.0.1", name, "A")[1]
-    assert "starling setup --namespace" in a.cli("explain", "api", check=False).stdout
+    assert "starling up --namespace" in a.cli("explain", "api", check=False).stdout
 
     a.cli("setup", "--namespace", "shop")
     eventually(lambda: connects(a.node, address, 8081), 20, "the host's own programs")

@@ -17,7 +17,8 @@ struct Bootstrap: AsyncParsableCommand {
       cluster gets the images and the DNS adapter of the first one, unless you name others.
 
       Example:
-        starling cluster bootstrap --out fleet --cluster eu=peers.eu.example.org --cluster us
+        starling cluster bootstrap --out fleet \\
+          --cluster eu=peers.eu.example.org --cluster us
 
       Example, a further cluster:
         starling cluster bootstrap --out fleet --cluster ap

@@ -21,7 +21,8 @@ struct GrantCommand: AsyncParsableCommand {
           --capability read --not-after 90d
 
       Example, an operator who can admit clusters, and delegate that over two levels:
-        starling trust grant 81aa... --capability admit --capability grant --delegate 2
+        starling trust grant 81aa... --capability admit --capability grant \\
+          --delegate 2
 
       Example, a Kubernetes cluster signs the Slice objects that are applied there, and no longer does:
         starling trust grant --cluster eu --capability 'slice:shop-*'

@@ -46,7 +46,8 @@ struct Import: AsyncParsableCommand {
 
         Example:
           kubectl get services -A -o yaml > services.yaml
-          starling slice import cilium -f services.yaml | kubectl apply --server-side -f -
+          starling slice import cilium -f services.yaml |
+            kubectl apply --server-side -f -
         """)
 
     @OptionGroup var input: Input

@@ -23,7 +23,7 @@ struct Install: AsyncParsableCommand {
         starling install --context third                 # later: a third cluster
         starling install --context eu --plan             # print what would change
         starling install --context eu --print            # print the objects
-        starling install --print                         # those that all clusters get
+        starling install --print                         # those of every cluster
 
       The images come from a registry, or from the directory that `deploy/release` made:
         starling install --context eu --context us --registry registry.example.org

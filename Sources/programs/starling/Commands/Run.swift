@@ -135,7 +135,8 @@ struct ContextCommand: AsyncParsableCommand {
 
         Example:
           starling trust context restore --key root.key --context eu --context us
-          starling trust context restore --key root.key --peer https://eu-1.example.org:7443
+          starling trust context restore --key root.key \\
+            --peer https://eu-1.example.org:7443
         """)
 
     @Option(
