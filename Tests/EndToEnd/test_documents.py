@@ -7,7 +7,7 @@ import unittest
 import yaml
 
 from artifacts import version
-from lab import clusters, fields, findings, limits, reference
+from lab import clusters, events, fields, findings, limits, metrics, reference
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 REPOSITORY_PATH = r"(?<![\w./-])(?:deploy|docs|Sources|Tests|Simulations)(?:/[\w.+-]*\w)+"
@@ -154,18 +154,8 @@ class Documents(unittest.TestCase):
                     self.assertLessEqual(used, known)
         self.assertGreater(seen, 80)
 
-    def test_every_metric_is_described(self):
-        described = (ROOT / "docs" / "reference/metrics.md").read_text()
-        found = set()
-        for source in (ROOT / "Sources").rglob("*.swift"):
-            found |= set(re.findall(r'"(starling_[a-z_]+)"', source.read_text()))
-        self.assertGreater(len(found), 20)
-        for name in sorted(found):
-            with self.subTest(metric=name):
-                self.assertIn(name, described)
-
-    def test_the_findings_and_the_limits_are_current(self):
-        for generated in (findings, limits):
+    def test_the_pages_that_are_generated_from_sources_are_current(self):
+        for generated in (events, findings, limits, metrics):
             self.assertEqual(generated.PATH.read_text(), generated.page(), "run: cd Tests && python3 -m lab.reference")
 
     def test_the_pages_that_released_binaries_name_exist(self):
@@ -178,14 +168,14 @@ class Documents(unittest.TestCase):
             self.assertEqual(re.findall(r"internals/(?!releasing)\S+", page.read_text()), [], page.name)
 
     def test_every_reason_is_described(self):
-        """Of Events and conditions."""
+        """Also one that is not declared in an enum of the page."""
         described = (ROOT / "docs" / "reference/events.md").read_text()
         found = set()
         for folder in ("kubernetes/Operator", "slices/Slices/View", "programs/Daemon/Kubernetes"):
             for source in (ROOT / "Sources" / folder).rglob("*.swift"):
                 text = source.read_text()
                 found |= set(re.findall(r'(?:reason: |statement\(|invalid\()"([A-Z]\w+)"', text))
-                for enum in re.findall(r"enum Reason: .*?\n  }", text, re.S):
+                for enum in re.findall(r"enum \w*Reason: .*?\n *}", text, re.S):
                     found |= set(re.findall(r'"([A-Z]\w+)"', enum))
         self.assertGreater(len(found), 30)
         for reason in sorted(found):

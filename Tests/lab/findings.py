@@ -9,9 +9,12 @@ PATH = ROOT / "docs/reference/doctor.md"
 MARK = "<!-- findings -->\n"
 
 
-def _relative(link: re.Match[str]) -> str:
-    target = posixpath.relpath(link[1], "docs/reference")
-    return "](" + ("" if target == PATH.name else target)
+def relative_links(comment: str, page: pathlib.Path) -> str:
+    """Makes the links of a comment, which begin at the repository's root, relative to a reference page."""
+    def relative(link: re.Match[str]) -> str:
+        target = posixpath.relpath(link[1], "docs/reference")
+        return "](" + ("" if target == page.name else target)
+    return re.sub(r"\]\(([^)#:]+)", relative, comment)
 
 
 def page() -> str:
@@ -27,6 +30,6 @@ def page() -> str:
             continue
         if not comment:
             raise ValueError(f"describe {code} in a comment of its case")
-        text = re.sub(r"\]\(([^)#:]+)", _relative, re.sub(r"^  /// ?", "", comment, flags=re.MULTILINE))
+        text = relative_links(re.sub(r"^  /// ?", "", comment, flags=re.MULTILINE), PATH)
         parts.append(f"### {code}\n\n*{'Warning' if case in warnings else 'Error'}.* {text.strip()}")
     return PATH.read_text().partition(MARK)[0] + MARK + "\n" + "\n\n".join(parts) + "\n"

@@ -7,7 +7,7 @@ import subprocess
 import sys
 import tempfile
 
-from . import clusters, fields, findings, limits
+from . import clusters, events, fields, findings, limits, metrics
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 PATH = DOCS / "reference/cli.md"
@@ -173,6 +173,6 @@ def configuration():
 if __name__ == "__main__":
     PATH.write_text(current())
     CONFIGURATION.write_text(configuration())
-    for generated in (fields, findings, limits):
+    for generated in (events, fields, findings, limits, metrics):
         generated.PATH.write_text(generated.page())
     print(f"wrote the generated pages in {PATH.parent}", file=sys.stderr)

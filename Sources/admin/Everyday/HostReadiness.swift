@@ -66,7 +66,7 @@ package struct HostReadiness: Sendable {
       let up = Set(ofSlice.filter { $0.state == .established }.map(\.cluster))
       let down = Set(ofSlice.map(\.cluster)).subtracting(up).sorted()
       if slice.state != .active {
-        out.obstacle = "slice \(slice.name) is not in force here: \(slice.detail)"
+        out.obstacle = "slice \(slice.name) has not taken effect here: \(slice.detail)"
       } else if !down.isEmpty || (up.isEmpty && !others.isEmpty) {
         let names = (down.isEmpty ? others : down).prefix(8).joined(separator: ", ")
         out.obstacle = "the tunnels of slice \(slice.name) to \(names) are not up"

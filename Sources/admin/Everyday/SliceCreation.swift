@@ -76,7 +76,7 @@ package struct SliceCreation: Sendable {
     for (site, namespace) in labelled {
       if late != nil, namespace.labels[SliceLabel.key] != nil {
         session.note(
-          "\(site.title): once the slice is in force, run: \(NamespaceLabels.command(namespace.name, in: name))"
+          "\(site.title): once the slice has taken effect, run: \(NamespaceLabels.command(namespace.name, in: name))"
         )
         continue
       }
@@ -108,7 +108,8 @@ package struct SliceCreation: Sendable {
         "Change it with `starling edit slice \(name)`, or add a cluster with `starling slice join`."
       // Only the user knows whether a label was left out, or was changed on purpose.
       if !labelCommands.isEmpty, exists(with: members, in: snapshot) {
-        fix += "\nIf an earlier run was interrupted, set its labels once the slice is in force:"
+        fix +=
+          "\nIf an earlier run was interrupted, set its labels once the slice has taken effect:"
         for command in labelCommands { fix += "\n  \(command)" }
       }
       throw AdminError(.failed, "slice \(name) exists already; nothing was sent", fix: fix)
@@ -156,7 +157,7 @@ package struct SliceCreation: Sendable {
     let nodes = members.map { ClusterNodes(of: $0, in: table).count }
     guard let size = SliceSize.candidates(nodes: nodes, taken: taken).first else {
       throw AdminError(
-        .failed, "no usual range is free for the slice", fix: "Name one with --cidr.")
+        .failed, "no default CIDR is free for the slice", fix: "Name one with --cidr.")
     }
     return try manifest(of: members, in: size.cidr, maxClusters: size.maxClusters)
   }

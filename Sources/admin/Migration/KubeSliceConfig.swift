@@ -29,7 +29,7 @@ extension Conversion {
         "multi-network becomes overlay \"service\": traffic goes through tunnels, not through ingress "
           + "gateways")
     case "no-network":
-      if subnet.text() != nil { note(.dropped, subnet, of: object, "no-network needs no range") }
+      if subnet.text() != nil { note(.dropped, subnet, of: object, "no-network needs no CIDR") }
       fields["overlay"] = "none"
       return fields
     default:
@@ -42,7 +42,7 @@ extension Conversion {
       fields["cidr"] = .string("\(free)")
       note(
         .changed, subnet, of: object,
-        "it is missing, so \(free) was chosen; check that no cluster uses this range")
+        "it is missing, so \(free) was chosen; check that no cluster uses this CIDR")
     }
     if let size = spec["subnetSize"].integer() ?? context.subnetSizes[object.name] {
       fields["subnetSize"] = .integer(size)

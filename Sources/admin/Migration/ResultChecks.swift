@@ -41,7 +41,7 @@ extension Conversion {
     guard let cidr = manifest.network.cidr else { return [] }
     return manifest.members.compactMap { member -> String? in
       let taken = clusterRanges[member.cluster]?.first { $0.range.overlaps(cidr) }
-      return taken.map { "\(cidr) overlaps \($0.range) in \($0.subject); choose another range" }
+      return taken.map { "\(cidr) overlaps \($0.range) in \($0.subject); choose another CIDR" }
     }
   }
 

@@ -47,7 +47,7 @@ extension Conversion {
       addRanges(object.spec[key], of: object, cluster: name)
       note(
         .dropped, object.subject(object.spec[key]),
-        "a manifest has no such field; the slice's range is checked against it")
+        "a manifest has no such field; the slice's CIDR is checked against it")
     }
     return account(for: object) ? name : nil
   }

@@ -15,48 +15,63 @@ package enum TunnelMetrics {
         "replica": tunnel.replica,
       ]
       func count(_ name: String, _ help: String, _ value: UInt64) {
-        registry.counter("starling_tunnel_\(name)", help: help, labels: labels).raise(to: value)
+        registry.counter(name, help: help, labels: labels).raise(to: value)
       }
       func show(_ name: String, _ help: String, _ value: Double?) {
         guard let value else { return }
-        registry.gauge("starling_tunnel_\(name)", help: help, labels: labels).set(value)
+        registry.gauge(name, help: help, labels: labels).set(value)
       }
-      count("sent_packets_total", "Inner packets sent.", tunnel.sentPackets)
-      count("sent_bytes_total", "Inner bytes sent.", tunnel.sentBytes)
-      count("received_packets_total", "Inner packets received.", tunnel.receivedPackets)
-      count("received_bytes_total", "Inner bytes received.", tunnel.receivedBytes)
+      count("starling_tunnel_sent_packets_total", "Inner packets sent.", tunnel.sentPackets)
+      count("starling_tunnel_sent_bytes_total", "Inner bytes sent.", tunnel.sentBytes)
       count(
-        "relayed_packets_total", "Datagrams relayed to the remote gateway.", tunnel.relayedPackets)
-      count("relayed_bytes_total", "Bytes relayed to the remote gateway.", tunnel.relayedBytes)
-      count("handshakes_total", "Successful full handshakes.", tunnel.handshakes)
-      count("failed_handshakes_total", "Handshakes that failed.", tunnel.failedHandshakes)
-      count("rekeys_total", "Key changes (epochs).", tunnel.rekeys)
-      show("epoch", "Current key epoch.", tunnel.epoch.map(Double.init))
-      show("relayed", "1 if the tunnel goes through a relay.", tunnel.relay == nil ? 0 : 1)
+        "starling_tunnel_received_packets_total", "Inner packets received.", tunnel.receivedPackets)
+      count("starling_tunnel_received_bytes_total", "Inner bytes received.", tunnel.receivedBytes)
+      count(
+        "starling_tunnel_relayed_packets_total", "Datagrams relayed to the remote gateway.",
+        tunnel.relayedPackets)
+      count(
+        "starling_tunnel_relayed_bytes_total", "Bytes relayed to the remote gateway.",
+        tunnel.relayedBytes)
+      count("starling_tunnel_handshakes_total", "Successful full handshakes.", tunnel.handshakes)
+      count(
+        "starling_tunnel_failed_handshakes_total", "Handshakes that failed.",
+        tunnel.failedHandshakes)
+      count("starling_tunnel_rekeys_total", "Key changes (epochs).", tunnel.rekeys)
+      show("starling_tunnel_epoch", "Current key epoch.", tunnel.epoch.map(Double.init))
       show(
-        "streaming", "1 if the tunnel uses TCP, because UDP is blocked.",
+        "starling_tunnel_relayed", "1 if the tunnel goes through a relay.",
+        tunnel.relay == nil ? 0 : 1)
+      show(
+        "starling_tunnel_streaming", "1 if the tunnel uses TCP, because UDP is blocked.",
         tunnel.stream == nil ? 0 : 1)
       show(
-        "stream_sent_bytes", "Bytes sent in the TCP stream in use.",
+        "starling_tunnel_stream_sent_bytes", "Bytes sent in the TCP stream in use.",
         tunnel.stream.map { Double($0.sentBytes) })
       show(
-        "stream_dropped_packets", "Datagrams dropped because the TCP stream in use was full.",
+        "starling_tunnel_stream_dropped_packets",
+        "Datagrams dropped because the TCP stream in use was full.",
         tunnel.stream.map { Double($0.droppedPackets) })
-      show("up", "1 if the tunnel carries traffic.", tunnel.state == .established ? 1 : 0)
       show(
-        "rtt_seconds", "Round-trip time of probes.",
+        "starling_tunnel_up", "1 if the tunnel carries traffic.",
+        tunnel.state == .established ? 1 : 0)
+      show(
+        "starling_tunnel_rtt_seconds", "Round-trip time of probes.",
         tunnel.roundTripTime.map { $0.milliseconds / 1e3 })
-      show("jitter_seconds", "Jitter of probes.", tunnel.jitter.map { $0.milliseconds / 1e3 })
-      show("loss_ratio", "Share of probes without an answer.", tunnel.loss)
       show(
-        "path_size_bytes", "Largest datagram that the path carries.",
+        "starling_tunnel_jitter_seconds", "Jitter of probes.",
+        tunnel.jitter.map { $0.milliseconds / 1e3 })
+      show("starling_tunnel_loss_ratio", "Share of probes without an answer.", tunnel.loss)
+      show(
+        "starling_tunnel_path_size_bytes", "Largest datagram that the path carries.",
         tunnel.pathSize.map(Double.init))
-      show("key_age_seconds", "Age of the keys.", tunnel.keyAge.map { $0.milliseconds / 1e3 })
       show(
-        "certificate_expiry_timestamp_seconds", "Expiry of the local certificate.",
+        "starling_tunnel_key_age_seconds", "Age of the keys.",
+        tunnel.keyAge.map { $0.milliseconds / 1e3 })
+      show(
+        "starling_tunnel_certificate_expiry_timestamp_seconds", "Expiry of the local certificate.",
         tunnel.localCertificateExpiry.map(Double.init))
       show(
-        "translated", "1 if address translation is in front of the gateway.",
+        "starling_tunnel_translated", "1 if address translation is in front of the gateway.",
         tunnel.isTranslated.map { $0 ? 1 : 0 })
       for kind in tunnel.classes {
         setClass(kind, of: tunnel, gateway: status.replica, in: registry)
@@ -90,18 +105,26 @@ package enum TunnelMetrics {
     guard kind.figures.sentPackets > 0 || kind.figures.receivedPackets > 0 else { return }
     func count(_ name: String, _ help: String, _ value: UInt64) {
       registry.counter(
-        "starling_tunnel_class_\(name)", help: help,
+        name, help: help,
         labels: [
           "gateway": gateway, "slice": tunnel.slice, "cluster": tunnel.cluster,
           "replica": tunnel.replica, "class": kind.name,
         ]
       ).raise(to: value)
     }
-    count("sent_packets_total", "Inner packets sent, by class.", kind.figures.sentPackets)
-    count("sent_bytes_total", "Inner bytes sent, by class.", kind.figures.sentBytes)
     count(
-      "received_packets_total", "Inner packets received, by class.", kind.figures.receivedPackets)
-    count("received_bytes_total", "Inner bytes received, by class.", kind.figures.receivedBytes)
+      "starling_tunnel_class_sent_packets_total",
+      "Inner packets sent, by class: standard, background, assured or expedited.",
+      kind.figures.sentPackets)
+    count(
+      "starling_tunnel_class_sent_bytes_total", "Inner bytes sent, by class.",
+      kind.figures.sentBytes)
+    count(
+      "starling_tunnel_class_received_packets_total", "Inner packets received, by class.",
+      kind.figures.receivedPackets)
+    count(
+      "starling_tunnel_class_received_bytes_total", "Inner bytes received, by class.",
+      kind.figures.receivedBytes)
   }
 
   private static func setQueue(
@@ -110,7 +133,7 @@ package enum TunnelMetrics {
     func drop(_ reason: String, _ packets: UInt64) {
       registry.counter(
         "starling_tunnel_shaping_dropped_packets_total",
-        help: "Packets dropped by rate limiting, by reason.",
+        help: "Packets dropped by rate limiting: queue_limit, queue_delay or bad_inner_packet.",
         labels: [
           "gateway": gateway, "slice": queue.slice, "class": queue.className, "reason": reason,
         ]
@@ -138,12 +161,18 @@ package enum TunnelMetrics {
       "exporter": service.exporter, "namespace": service.namespace, "service": service.name,
     ]
     func count(_ name: String, _ help: String, _ value: UInt64) {
-      registry.counter("starling_service_\(name)", help: help, labels: labels).raise(to: value)
+      registry.counter(name, help: help, labels: labels).raise(to: value)
     }
     let figures = service.figures
-    count("sent_packets_total", "Inner packets of a service sent.", figures.sentPackets)
-    count("sent_bytes_total", "Inner bytes of a service sent.", figures.sentBytes)
-    count("received_packets_total", "Inner packets of a service received.", figures.receivedPackets)
-    count("received_bytes_total", "Inner bytes of a service received.", figures.receivedBytes)
+    count(
+      "starling_service_sent_packets_total", "Inner packets of a service sent.", figures.sentPackets
+    )
+    count("starling_service_sent_bytes_total", "Inner bytes of a service sent.", figures.sentBytes)
+    count(
+      "starling_service_received_packets_total", "Inner packets of a service received.",
+      figures.receivedPackets)
+    count(
+      "starling_service_received_bytes_total", "Inner bytes of a service received.",
+      figures.receivedBytes)
   }
 }

@@ -19,8 +19,8 @@ struct Cure {
         + (facts.namespace != nil
           ? "" : " If the peer is gone for good, revoke its key: `starling revoke`.")
     case .clusterRebuilt:
-      "Replace the cluster's peers. Then start the new peer with an empty data directory, and join with the token "
-        + "that this command prints: see docs/guides/recovery.md#replace-a-cluster."
+      "Replace the cluster's peers. Then start the new peer with an empty data directory, and join with the "
+        + "printed token: see docs/guides/recovery.md#replace-a-cluster."
     case .gossipUDPBlocked, .tunnelDown, .tunnelDetour:
       facts.addressFault?.advice(port: port)
         ?? "Allow UDP to \(port), also in firewalls in front of the host."
@@ -71,11 +71,11 @@ struct Cure {
       "Check that it has Pods and that they are ready. On a host, check `ready` in the services file. A new endpoint also waits until its node or host serves it."
     case .endpointUnreachable:
       "Start the application, or correct its address and port, in the services file or with `starling export`."
-    case .checkFailing: "Mend the application, or correct `check.http` in the services file."
+    case .checkFailing: "Fix the application, or correct `check.http` in the services file."
     case .probeFailing, .probeNeverAnswered:
       facts.exportFault != .networkPolicy
         ? ""
-        : "Admit \(facts.range?.description ?? "the slice's range") with an ipBlock in a NetworkPolicy of the service."
+        : "Admit \(facts.range?.description ?? "the slice's CIDR") with an ipBlock in a NetworkPolicy of the service."
     case .connectionsDenied where facts.entry != nil: outsiderAdvice.text ?? ""
     case .connectionsFailing, .connectionsDenied: facts.callFault?.advice(range: facts.range) ?? ""
     case .connectionsNotCounted: ""
@@ -85,9 +85,9 @@ struct Cure {
     case .exportUnreachable: ""
     case .noRouteBack:
       "On the server, route the slice through this host\(routeBack.text ?? ""). "
-        + "If that route exists, allow the range in the server's firewall."
+        + "If that route exists, allow the CIDR in the server's firewall."
     case .spreadShort:
-      "Correct the entry, or give its clusters room or consent. `explain` has the fix for each cluster."
+      "Correct the entry, or give its clusters room, or opt them in. `explain` has the fix for each cluster."
     case .spreadLimited:
       "Correct what the message names, or leave the cluster out of the spread's `order`."
     case .olderSigner:
@@ -101,8 +101,8 @@ struct Cure {
     case .nameAmbiguous:
       "Let the slice that should answer list the service's namespace for this cluster. Of two equal names, you can rename one."
     case .limitReached:
-      "Divide the Service, or give the slices ranges that end at an octet, such as a /16."
-    case .servicesFileInvalid: "Correct the file. Its last valid content stays in force."
+      "Divide the Service, or give the slices CIDRs that end at an octet, such as a /16."
+    case .servicesFileInvalid: "Correct the file. Its last valid content still applies."
     case .capabilityMissing: "Start starlingd from its systemd unit, which grants CAP_NET_ADMIN."
     case .packetRulesMissing:
       "Install nftables. If it is installed, the peer restores its rules within 5 s."
@@ -117,7 +117,7 @@ struct Cure {
       "Forward the zones to the peer: run `starling up --resolver` on the host, or see docs/reference/dns.md#resolvers."
     case .resolverNotAllowed: "Set `standalone.dns.clients: all`, and restart starlingd."
     case .endpointsStale:
-      "Cure this cluster's other findings, so that its peers can follow the change."
+      "Fix this cluster's other findings, so that its peers can follow the change."
     case .failbackStalled:
       "Delete the remote endpoints. A peer creates them again when it can write to the API server."
     case .apiServerUnreachable: "Check the API server, and NetworkPolicies in the peer's namespace."

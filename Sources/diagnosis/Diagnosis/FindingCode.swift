@@ -44,7 +44,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   /// A clock differs from the median of all peers by more than the tolerance of the peer that was asked.
   /// Set the clock.
   case clockOffset = "ClockOffset"
-  /// A peer runs another release than most clusters, or than its sibling.
+  /// A peer runs another release than most clusters, or than its cluster's other peer.
   /// Finish the upgrade: see [upgrade](docs/guides/upgrade.md).
   case versionSkew = "VersionSkew"
   /// A peer has another digest than most peers, although no peer has received a change for 15 s.
@@ -65,7 +65,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   /// | --- | --- |
   /// | `loopback` or `link-local` | Set `gateway.advertise` to an address that other clusters reach. |
   /// | `stale`: the host neither has them nor sends from them | Correct or remove `gateway.advertise`. If a router has the address, let it forward the port. |
-  /// | `private, behind NAT` | Allow outgoing UDP. Two such sites need a member with a public address in the slice, or a forwarded port. |
+  /// | `private, behind NAT` | Allow outgoing UDP. Two such clusters need a member with a public address in the slice, or a forwarded port. |
   /// | `private` | In a shared network, allow UDP to the port. Otherwise forward the port, and advertise the outer address. |
   /// | none of these | Allow UDP to the port, also in firewalls in front of the host. |
   case tunnelDown = "TunnelDown"
@@ -73,7 +73,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   /// needs no peer on the gateway's side.
   /// Check that the gateway and its machine run, and allow UDP to the addresses in the finding.
   case tunnelDegraded = "TunnelDegraded"
-  /// A tunnel uses TCP or a relay, although it should be direct. Between two sites behind NAT that is normal, and not
+  /// A tunnel uses TCP or a relay, although it should be direct. Between two clusters behind NAT that is normal, and not
   /// reported.
   /// The fixes are those of [TunnelDown](docs/reference/doctor.md#tunneldown).
   case tunnelDetour = "TunnelDetour"
@@ -155,7 +155,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   /// | `exports` | a cluster in a slice | Delete exports, or raise `exports.servicesPerCluster`. Further ones are [refused](docs/reference/doctor.md#exportrefused). |
   /// | `endpoints` | its largest export there | Divide the service, before its [limit is reached](docs/reference/doctor.md#limitreached). |
   /// | `addresses`, `podRanges` | a cluster's blocks in a slice | Add [a further block](docs/reference/slices.md#when-addresses-run-low): `starling slice grow SLICE CLUSTER`. |
-  /// | `podAddresses` | the range of its fullest node, with overlay `pod` | Spread the slice's Pods over more nodes. |
+  /// | `podAddresses` | the CIDR of its fullest node, with overlay `pod` | Spread the slice's Pods over more nodes. |
   /// | `namespaces` | a Kubernetes cluster | Remove the slice label from namespaces that do not need it. |
   /// | `stateSecret` | the Secret `starling-state` | Delete unused slices, or give the peers volumes and set `kubernetes.stateSecret` to `""`. A larger state is [not saved](docs/reference/doctor.md#statenotsaved). |
   /// | `peerMemory` | the memory limit of the peer's container | Raise it; see [the sizes](docs/reference/performance.md#large-clusters). At the limit the kernel ends the peer, and the cluster is [without peers](docs/reference/failures.md). |
@@ -229,7 +229,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case endpointUnreachable = "EndpointUnreachable"
   /// An endpoint of a host fails its [HTTP check](docs/reference/routing.md#probes). The finding has the request and the
   /// answer.
-  /// Mend the application, or correct `check.http` in the services file.
+  /// Fix the application, or correct `check.http` in the services file.
   case checkFailing = "CheckFailing"
   /// Ready endpoints of an export fail their [probes](docs/reference/routing.md#probes), or their node does not answer. They
   /// serve only if no other does.
@@ -248,7 +248,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   /// NetworkPolicies.
   case exportUnreachable = "ExportUnreachable"
   /// A server answers its peer's host, but no address of the slice.
-  /// On the server, route the slice's CIDR through that host. If the route exists, allow the range in the server's firewall.
+  /// On the server, route the slice's CIDR through that host. If the route exists, allow the CIDR in the server's firewall.
   case noRouteBack = "NoRouteBack"
   /// The services file is missing, empty or has an invalid entry.
   /// Correct the file. The peer keeps its last valid content.
@@ -271,7 +271,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case primaryNotDeclared = "PrimaryNotDeclared"
   /// A [spread](docs/reference/spread.md#states) cannot meet its total, or keeps all counts because of its input. Only a peer
   /// of a member finds this.
-  /// Correct the entry, or give its clusters room or consent. `explain` has the fix for each cluster.
+  /// Correct the entry, or give its clusters room, or opt them in. `explain` has the fix for each cluster.
   case spreadShort = "SpreadShort"
   /// A cluster of a spread does not scale, its Pods fail, or its rollout has no room. The total may be met now, but that
   /// cluster takes nothing over.
@@ -333,7 +333,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case objectIgnored = "ObjectIgnored"
   /// The clients of a Service still get addresses that are withdrawn or dead, while their cluster may have no peer that
   /// follows the change.
-  /// [A cluster that lags](docs/internals/endpoints.md#stale-endpoints) says which of those requests fail. Cure the cluster's
+  /// [A cluster that lags](docs/internals/endpoints.md#stale-endpoints) says which of those requests fail. Fix the cluster's
   /// other findings.
   ///
   /// The command looks for this and the next finding in up to eight clusters with `PeerUnreachable`, `APIServerUnreachable`
@@ -358,7 +358,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   /// The API server refuses an object of the peer, for example because of a quota.
   /// Change the quota or admission policy that the message names.
   case objectRefused = "ObjectRefused"
-  /// A slice names a namespace that lacks its consent label.
+  /// A slice names a namespace that lacks its opt-in label.
   /// Label the namespace. If Flux or Argo CD deploys it, the finding has no command: add the label in Git.
   case namespaceUnlabelled = "NamespaceUnlabelled"
   /// kubectl set a label of Starling on a namespace of a Flux Kustomization. Flux removes the label at its next run.
@@ -382,7 +382,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   /// An export has 5,000 endpoints, and gets no more; ports of a large headless service have no SRV records; or the cluster's
   /// slices need more
   /// than 256 [reverse zones](docs/reference/dns.md#reverse-lookups).
-  /// Divide the Service, or give the slices ranges that end at an octet.
+  /// Divide the Service, or give the slices CIDRs that end at an octet.
   case limitReached = "LimitReached"
   /// The peers do not configure this cluster's DNS, and it lacks a [reverse zone](docs/reference/dns.md#reverse-lookups) of a
   /// slice.

@@ -182,7 +182,7 @@ struct PlanBuilder<Source: RegisterSource> {
     guard new.interval != old.interval, old.grace.milliseconds > 0, new.grace.milliseconds == 0
     else { return }
     notes.append(
-      "with the interval \(new.interval), rotation.grace is 0s: a site without its peer or API server "
+      "with the interval \(new.interval), rotation.grace is 0s: a cluster without its peer or API server "
         + "may form no new tunnel after \(new.overlap). Set rotation.grace to give it longer")
   }
 

@@ -76,7 +76,9 @@ package struct ProblemMiddleware: RouterMiddleware {
 
   private func countRefusal(_ reason: String) {
     registry.counter(
-      "starling_api_refused_total", help: "Requests refused, by reason (permission or limit).",
+      "starling_api_refused_total",
+      help:
+        "Requests without permission (unsigned, otherPeer, replayed, forbidden, localOnly) or above a limit (rateLimited, tooLarge, outOfMemory).",
       labels: ["listener": listener, "reason": reason]
     ).increment()
   }

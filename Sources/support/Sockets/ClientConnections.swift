@@ -100,7 +100,9 @@ package final class ClientConnections: Sendable {
 
   fileprivate func count(_ closure: ClientClosure) {
     registry.counter(
-      "starling_clients_closed_total", help: "Client connections closed by a limit, by reason.",
+      "starling_clients_closed_total",
+      help:
+        "Client connections closed by a limit: replaced, noRequest, pipelined, unread or memory.",
       labels: ["listener": listener, "reason": closure.rawValue]
     ).increment()
   }

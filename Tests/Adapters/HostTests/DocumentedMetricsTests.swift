@@ -7,34 +7,13 @@ import Tunnel
 @testable import Host
 @testable import TunnelIO
 
-/// Every metric stands in docs/reference/metrics.md.
+/// docs/reference/metrics.md is generated from the text of the sources. For tunnels, the labels are not in the calls.
 @Suite(.adapter) struct DocumentedMetricsTests {
   private static let root = URL(filePath: #filePath).resolvingSymlinksInPath()
     .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
     .deletingLastPathComponent()
 
-  private static func documented() throws -> Set<String> {
-    let text = try String(
-      contentsOf: root.appending(path: "docs/reference/metrics.md"), encoding: .utf8)
-    return Set(text.matches(of: /starling_[a-z_]+/).map { String($0.output) })
-  }
-
-  /// Names that stand in the sources as they are.
-  @Test func literalNamesAreDescribed() throws {
-    let sources = Self.root.appending(path: "Sources")
-    let files = try FileManager.default.subpathsOfDirectory(atPath: sources.path)
-    var names: Set<String> = []
-    for file in files where file.hasSuffix(".swift") {
-      let text = try String(contentsOf: sources.appending(path: file), encoding: .utf8)
-      names.formUnion(text.matches(of: /"(starling_[a-z_]+)"/).map { String($0.output.1) })
-    }
-    #expect(names.count > 20)
-    let missing = names.subtracting(try Self.documented()).sorted()
-    #expect(missing.isEmpty, "not in docs/reference/metrics.md: \(missing.joined(separator: ", "))")
-  }
-
-  /// Those of tunnels and services, whose names are put together.
-  @Test func namesOfTunnelsAreDescribed() throws {
+  @Test func thePageHasTheLabelsThatAGatewayServes() throws {
     let figures = TrafficFigures(sent: .init(), received: .init())
     var counted = figures
     counted.sentPackets = 1
@@ -59,9 +38,13 @@ import Tunnel
       ])
     let registry = MetricsRegistry()
     TunnelMetrics.set(status, in: registry)
-    let names = Set(registry.families().map(\.name))
-    #expect(names.count > 25)
-    let missing = names.subtracting(try Self.documented()).sorted()
-    #expect(missing.isEmpty, "not in docs/reference/metrics.md: \(missing.joined(separator: ", "))")
+    let page = try String(
+      contentsOf: Self.root.appending(path: "docs/reference/metrics.md"), encoding: .utf8)
+    #expect(registry.families().count > 25)
+    for (name, family) in registry.families() {
+      let labels = family.labels.map { "`\($0)`" }.joined(separator: ", ")
+      let isListed = page.contains("| `\(name)` | \(labels) | \(family.help) |")
+      #expect(isListed, "\(name)")
+    }
   }
 }

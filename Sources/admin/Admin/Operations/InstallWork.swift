@@ -213,7 +213,7 @@ extension AdminSession {
       manifest.members += missing.map { SliceMember(cluster: $0, namespaces: all) }
       return try SliceWork.plan(manifest, snapshot)
     }
-    var problem = AdminError(.failed, "no range of addresses is free for the slice \(slice)")
+    var problem = AdminError(.failed, "no CIDR is free for the slice \(slice)")
     for size in sizes {
       do throws(AdminError) {
         let manifest = try SliceWork.new(

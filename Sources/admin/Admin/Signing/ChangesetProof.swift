@@ -52,7 +52,7 @@ struct ChangesetProof {
       guard let end = revocations[link.under]?.first(where: { !$0.keep.contains(link.id) }) else {
         continue
       }
-      let undone = end.file.map { " If that revocation was taken back, delete \($0)." } ?? ""
+      let undone = end.file.map { " If that revocation was undone, delete \($0)." } ?? ""
       throw AdminError(
         .failed,
         "this peer shows a change (\(id.short)) under the revoked grant \(link.under.short); "

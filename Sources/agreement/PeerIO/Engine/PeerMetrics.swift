@@ -149,7 +149,7 @@ package final class PeerMetrics: Sendable {
 
   private func joinRequest(_ outcome: String) {
     registry.counter(
-      "starling_join_requests_total", help: "Join requests by outcome.",
+      "starling_join_requests_total", help: "Join requests by outcome: admitted or refused.",
       labels: ["outcome": outcome]
     ).increment()
   }

@@ -102,7 +102,7 @@ public struct NodePlan: Hashable, Sendable {
         if let route {
           conflict =
             "another program has added a route to \(route), which overlaps \(slice.cidr) of the slice "
-            + "\(slice.name) and is not used for it; delete the route, or give the slice another range"
+            + "\(slice.name) and is not used for it; delete the route, or give the slice another CIDR"
         }
       }
       if slice.family == .v6, let missing {

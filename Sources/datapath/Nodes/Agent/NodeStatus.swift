@@ -96,11 +96,27 @@ public struct NodeStatus: Hashable, Sendable {
 
   /// The reason why a NodeNetwork is `Ready`, or is not.
   public enum Reason: String, CaseIterable, Sendable {
+    /// `Ready=True`. The agent has configured the node.
     case applied = "Applied"
+    /// `Ready=False`. The agent could not apply its configuration.
     case notApplied = "NotApplied"
+    /// `Ready=False`. The node cannot serve a slice, for example because CIDRs overlap.
     case notServed = "NotServed"
+    /// `Ready=False`. The agent does not report. The node's network stays, and changes do not apply.
     case agentSilent = "AgentSilent"
+    /// `Ready=False`. A gateway has not answered the node for 5 s. Check the [ports between
+    /// nodes](docs/start/requirements.md#ports-between-nodes).
     case gatewaysUnreachable = "GatewaysUnreachable"
+  }
+
+  /// The reasons of the condition `GatewaysReachable`.
+  private enum Reach: String {
+    /// `GatewaysReachable=True`. All gateways answer the node. The condition is absent if the node has none to reach.
+    case answered = "Answered"
+    /// `GatewaysReachable=False`. Some gateways answer.
+    case partlyAnswered = "PartlyAnswered"
+    /// `GatewaysReachable=False`. No gateway answers.
+    case noAnswer = "NoAnswer"
   }
 
   /// Returns the conditions of a NodeNetwork, with `Ready` first; `nil` while an agent without a problem waits for its gateways.
@@ -116,7 +132,8 @@ public struct NodeStatus: Hashable, Sendable {
       condition(status),
       Condition(
         reachable, isReached,
-        reason: isReached ? "Answered" : gateways.hasWay ? partly : "NoAnswer",
+        reason: (isReached ? Reach.answered : gateways.hasWay ? .partlyAnswered : .noAnswer)
+          .rawValue,
         message: gateways.text),
     ]
   }
@@ -140,7 +157,7 @@ public struct NodeStatus: Hashable, Sendable {
     Condition(ready, reason == .applied, reason: reason.rawValue, message: message)
   }
 
-  private static let (ready, reachable, partly) = ("Ready", "GatewaysReachable", "PartlyAnswered")
+  private static let (ready, reachable) = ("Ready", "GatewaysReachable")
 
   private static func condition(_ type: String, of network: KubernetesObject) -> JSON? {
     network.status["conditions"]?.array?.first { $0["type"]?.string == type }
@@ -158,7 +175,7 @@ public struct NodeStatus: Hashable, Sendable {
 
   /// Returns true if some of a node's gateways answer, and others do not.
   public static func reachesSomeGateways(_ network: KubernetesObject) -> Bool {
-    condition(reachable, of: network)?["reason"]?.string == partly
+    condition(reachable, of: network)?["reason"]?.string == Reach.partlyAnswered.rawValue
   }
 
   /// Returns each node whose NodeNetwork is not `Ready`, with the condition's message.

@@ -109,7 +109,7 @@ public struct ClusterPlanner: Sendable {
       }
       out.insert(
         EventRecorder.Statement(
-          object, .namespaces, reason: "Onboarded", note: "takes part in slice \(slice)"))
+          object, .namespaces, reason: .onboarded, note: "takes part in slice \(slice)"))
     }
     for slice in view.slices(of: configuration.cluster) {
       for namespace in slice.member(configuration.cluster)?.unlabelled ?? [] {

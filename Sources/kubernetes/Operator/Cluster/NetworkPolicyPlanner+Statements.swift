@@ -16,12 +16,12 @@ extension NetworkPolicyPlanner {
     guard !ObjectDiffer.isOurs(policy.object),
       let slice = namespaces[policy.namespace].flatMap({ view.slices[$0] })
     else { return nil }
-    func warning(_ reason: String, _ note: String) -> Statement {
+    func warning(_ reason: EventReason, _ note: String) -> Statement {
       Statement(policy.object, .networkPolicies, isWarning: true, reason: reason, note: note)
     }
     if slice.isolation.enabled, policy.name == Self.name(of: slice.name) {
       return warning(
-        "IsolationWidened",
+        .isolationWidened,
         "slice \(slice.name) cannot isolate this namespace, because its policy needs this name. Rename this one"
       )
     }
@@ -33,7 +33,7 @@ extension NetworkPolicyPlanner {
       policy.rules.contains(where: { $0.matchesAllPorts && $0.matchesAllPeers })
     {
       return warning(
-        "IsolationWidened",
+        .isolationWidened,
         "this policy allows all traffic into or out of a namespace of the isolated slice \(slice.name). \(accept)"
       )
     }
@@ -44,7 +44,7 @@ extension NetworkPolicyPlanner {
       : "the isolation of slice \(slice.name) allows traffic with the whole slice, also where this policy does not. \(accept); otherwise turn isolation.enabled off"
     return Statement(
       policy.object, .networkPolicies, isWarning: restricts(policy.object.spec, within: slice),
-      reason: "PolicyWidened", note: note)
+      reason: .policyWidened, note: note)
   }
 
   /// Whether a policy denies a direction or chooses among the slice's Pods. One that names only outsiders is most likely an
@@ -79,10 +79,10 @@ extension NetworkPolicyPlanner {
       notes.append("isolation.ports does not hold on slice0. Use access rules, or overlay service")
     }
     let gaps = IsolationRanges(slice, in: view, cluster: cluster).gaps.sorted(by: <)
-    return notes.map { Statement(object, .slices, reason: "IsolationInexact", note: $0) }
+    return notes.map { Statement(object, .slices, reason: .isolationInexact, note: $0) }
       + gaps.prefix(MirrorPlanner.problemLimit).map {
         Statement(
-          object, .slices, isWarning: true, reason: "MemberIsolated",
+          object, .slices, isWarning: true, reason: .memberIsolated,
           note: "isolation drops traffic with \($0.key): \($0.value)")
       }
   }
@@ -96,7 +96,7 @@ extension NetworkPolicyPlanner {
           ?? IsolationPorts.mistaken(service, allowed)
       else { return nil }
       return Statement(
-        service.object, .services, isWarning: true, reason: "PortIsolated",
+        service.object, .services, isWarning: true, reason: .portIsolated,
         note: "isolation drops calls to port \(port.key). Add the Pods' port, "
           + "\(port.targetPort)/\(port.transport.rawValue), to isolation.ports of slice \(slice.name)"
       )

@@ -27,6 +27,13 @@ public struct EventRecorder: Sendable {
       self.note = note.printable(limit: 1024)
     }
 
+    init(
+      _ object: KubernetesObject, _ type: ResourceType, isWarning: Bool = false,
+      reason: EventReason, note: String
+    ) {
+      self.init(object, type, isWarning: isWarning, reason: reason.rawValue, note: note)
+    }
+
     public static func < (a: Self, b: Self) -> Bool {
       (a.about, a.reason, a.note) < (b.about, b.reason, b.note)
     }

@@ -6,7 +6,7 @@ internal import Kubernetes
 struct LastingEvents: Sendable {
   /// The API server keeps an Event for an hour (kube-apiserver's `--event-ttl`).
   private static let interval: Duration = .seconds(45 * 60)
-  private static let reasons = ["StandIn", "Alias"]
+  private static let reasons = [EventReason.standIn.rawValue, EventReason.alias.rawValue]
 
   /// It has a budget of its own, so repeats displace no news.
   private var recorder = EventRecorder()

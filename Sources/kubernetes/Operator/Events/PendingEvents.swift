@@ -34,7 +34,7 @@ struct PendingEvents: Sendable {
   /// Returns the request that records the restoration of an object; none if there are too many Events.
   mutating func reverted(_ id: ObjectID, now: Now) -> [APIRequest] {
     let statement = EventRecorder.Statement(
-      KubernetesObject(id.type, id.key), id.type, isWarning: true, reason: "DriftReverted",
+      KubernetesObject(id.type, id.key), id.type, isWarning: true, reason: .driftReverted,
       note: "another client changed it; restored to the state that the slice defines")
     return recorder.record(once: statement, instance: instance, now: now).map { [$0] } ?? []
   }

@@ -170,18 +170,21 @@ public struct SliceGatewayReport: Hashable, Sendable {
 
   private func condition(_ up: Int, _ count: Int) -> Condition {
     if isSilent {
-      return Condition("Ready", false, reason: "Silent", message: "the gateway does not report")
+      return Condition(
+        "Ready", false, reason: GatewayReason.silent.rawValue,
+        message: "the gateway does not report")
     }
     if !failure.isEmpty {
-      return Condition("Ready", false, reason: "NotServed", message: failure)
+      return Condition("Ready", false, reason: GatewayReason.notServed.rawValue, message: failure)
     }
     if up == count {
       return Condition(
-        "Ready", true, reason: count == 0 ? "NoTunnels" : "Established",
+        "Ready", true, reason: (count == 0 ? GatewayReason.noTunnels : .established).rawValue,
         message: count == 0 ? "no tunnel is needed" : "all tunnels answer")
     }
     return Condition(
-      "Ready", false, reason: up == 0 ? "NotEstablished" : "PartlyEstablished",
+      "Ready", false,
+      reason: (up == 0 ? GatewayReason.notEstablished : .partlyEstablished).rawValue,
       message: "\(up) of \(count) tunnels answer")
   }
 

@@ -7,25 +7,27 @@ public enum TunnelStatements {
   public static func of(
     _ report: SliceGatewayReport, on object: KubernetesObject
   ) -> Set<EventRecorder.Statement> {
-    func statement(_ reason: String, isWarning: Bool, _ note: String) -> EventRecorder.Statement {
+    func statement(_ reason: EventReason, isWarning: Bool, _ note: String)
+      -> EventRecorder.Statement
+    {
       EventRecorder.Statement(
         object, .sliceGateways, isWarning: isWarning, reason: reason, note: note)
     }
     // The state of the tunnels is not known.
     if report.isSilent {
-      return [statement("GatewaySilent", isWarning: true, "the gateway's process does not report")]
+      return [statement(.gatewaySilent, isWarning: true, "the gateway's process does not report")]
     }
     var out: Set<EventRecorder.Statement> = []
     if !report.failure.isEmpty {
-      out.insert(statement("SliceNotServed", isWarning: true, report.failure))
+      out.insert(statement(.sliceNotServed, isWarning: true, report.failure))
     }
     for (remote, tunnels) in Dictionary(grouping: report.tunnels, by: \.remote) {
       if tunnels.contains(where: { $0.state == .established }) {
         out.insert(
-          statement("TunnelEstablished", isWarning: false, "cluster \(remote) is reachable"))
+          statement(.tunnelEstablished, isWarning: false, "cluster \(remote) is reachable"))
       } else if tunnels.contains(where: { $0.state == .unreachable }) {
         out.insert(
-          statement("TunnelUnreachable", isWarning: true, "no tunnel to cluster \(remote) answers"))
+          statement(.tunnelUnreachable, isWarning: true, "no tunnel to cluster \(remote) answers"))
       }
     }
     // The expiry changes with the certificate, so each new certificate causes an Event.
@@ -33,7 +35,7 @@ public enum TunnelStatements {
       let time = CivilDate.rfc3339(UInt64(max(0, expiry)) &* 1000)
       out.insert(
         statement(
-          "CertificateInUse", isWarning: false, "a new certificate is in use, valid until \(time)"))
+          .certificateInUse, isWarning: false, "a new certificate is in use, valid until \(time)"))
     }
     return out
   }

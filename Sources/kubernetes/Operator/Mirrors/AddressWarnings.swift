@@ -22,7 +22,8 @@ struct AddressWarnings: Hashable, Sendable {
       }
       conditions[slice] = Condition(
         Self.name, true,
-        reason: low.contains(where: \.isExhausted) ? "Exhausted" : "NearlyExhausted",
+        reason: (low.contains(where: \.isExhausted) ? SliceReason.exhausted : .nearlyExhausted)
+          .rawValue,
         message: sentences.joined(separator: ". Also, "))
     }
   }
@@ -31,7 +32,7 @@ struct AddressWarnings: Hashable, Sendable {
     Set(
       conditions.compactMap { slice, condition in
         objects[ObjectID(.slices, ObjectKey(name: slice))].map {
-          .init($0, .slices, isWarning: true, reason: Self.name, note: condition.message)
+          .init($0, .slices, isWarning: true, reason: .addressesLow, note: condition.message)
         }
       })
   }

@@ -78,7 +78,8 @@ public struct ChangesetIntake: Sendable {
         let bytes = Base64.decode(text), !bytes.isEmpty
       else {
         verdicts[object.uid] = Verdict(
-          .rejected, reason: "Malformed", message: "spec.changeset is not base64")
+          .rejected, reason: ChangesetReason.malformed.rawValue,
+          message: "spec.changeset is not base64")
         continue
       }
       submitted.insert(object.uid)

@@ -26,7 +26,8 @@ public enum ClusterProfiles {
         ("drained.starling.dev", "\(record?.admission.isDrained == true)"),
       ]
       let hasJoined = record?.info != nil
-      let joined = Condition("Joined", hasJoined, reason: hasJoined ? "Joined" : "Admitted")
+      let joined = Condition(
+        "Joined", hasJoined, reason: (hasJoined ? ProfileReason.joined : .admitted).rawValue)
       return DesiredObject(
         .clusterProfiles, key, labels: labels,
         [
@@ -43,12 +44,13 @@ public enum ClusterProfiles {
   }
 
   private static func health(_ facts: MirrorPlanner.PeerFacts) -> Condition {
-    let (reason, message) =
+    let (reason, message): (ProfileReason, String) =
       facts.hasAPIServer
-      ? ("Healthy", "a peer of the cluster answers and reports no outage")
+      ? (.healthy, "a peer of the cluster answers and reports no outage")
       : facts.isHeard
-        ? ("APIServerUnreachable", "the cluster's peers cannot reach their API server")
-        : ("PeerUnreachable", "no peer of the cluster answers")
-    return Condition("ControlPlaneHealthy", facts.hasAPIServer, reason: reason, message: message)
+        ? (.apiServerUnreachable, "the cluster's peers cannot reach their API server")
+        : (.peerUnreachable, "no peer of the cluster answers")
+    return Condition(
+      "ControlPlaneHealthy", facts.hasAPIServer, reason: reason.rawValue, message: message)
   }
 }

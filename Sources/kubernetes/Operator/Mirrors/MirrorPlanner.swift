@@ -19,7 +19,9 @@ public enum MirrorPlanner {
     /// Whether a peer answers that has not lost its API server.
     public var hasAPIServer: Bool
 
-    var isHeard: Bool { phase == "Alive" || phase == "Degraded" }
+    var isHeard: Bool {
+      phase == PeerReason.alive.rawValue || phase == PeerReason.degraded.rawValue
+    }
 
     public init(
       cluster: String, phase: String, roundTrip: String = "", version: String = "",
@@ -115,11 +117,13 @@ public enum MirrorPlanner {
 
   private static func ready(_ slice: SliceView, _ cluster: String) -> Condition {
     if slice.isActive(cluster) {
-      return Condition("Ready", true, reason: "Active", message: "this cluster is an active member")
+      return Condition(
+        "Ready", true, reason: SliceReason.active.rawValue,
+        message: "this cluster is an active member")
     }
     let problem = slice.problems.first
     return Condition(
-      "Ready", false, reason: problem?.reason.rawValue ?? "NotActive",
+      "Ready", false, reason: problem?.reason.rawValue ?? SliceReason.notActive.rawValue,
       message: problem?.message ?? "this cluster is not an active member")
   }
 

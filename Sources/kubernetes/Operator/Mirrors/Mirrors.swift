@@ -72,12 +72,12 @@ struct Mirrors: Sendable {
 
   private static func phase(of state: MemberState) -> String {
     switch state {
-    case .unknown: "Unknown"
-    case .alive: "Alive"
-    case .degraded: "Degraded"
-    case .suspect: "Suspect"
-    case .dead: "Dead"
-    case .left: "Left"
+    case .unknown: PeerReason.unknown.rawValue
+    case .alive: PeerReason.alive.rawValue
+    case .degraded: PeerReason.degraded.rawValue
+    case .suspect: PeerReason.suspect.rawValue
+    case .dead: PeerReason.dead.rawValue
+    case .left: PeerReason.left.rawValue
     }
   }
 

@@ -33,7 +33,7 @@ struct IsolatedHostPods {
     }
     return cut.map {
       EventRecorder.Statement(
-        object, .slices, isWarning: true, reason: "HostNetworkIsolated",
+        object, .slices, isWarning: true, reason: .hostNetworkIsolated,
         note:
           "Pod \($0.key) has hostNetwork, so isolation drops its traffic with Pods on other nodes. "
           + "Admit the nodes' addresses with an ipBlock in a NetworkPolicy's ingress. If the Pod does not need the slice, "

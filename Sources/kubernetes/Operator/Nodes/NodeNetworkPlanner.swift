@@ -276,7 +276,7 @@ public struct NodeNetworkPlanner: Sendable {
       }
       for (text, isWarning) in path.notes(about: slice, in: layout) + probes.notes + (lack ?? []) {
         out.insert(
-          .init(object, .slices, isWarning: isWarning, reason: "DataPathLimited", note: text))
+          .init(object, .slices, isWarning: isWarning, reason: .dataPathLimited, note: text))
       }
       guard !counts.values.contains(where: { $0[slice.name]?.with ?? 0 > 0 }),
         counts.values.contains(where: { $0[slice.name]?.without ?? 0 > 0 })
@@ -284,7 +284,7 @@ public struct NodeNetworkPlanner: Sendable {
       let family = slice.cidr.network.family == .v4 ? "IPv4" : "IPv6"
       out.insert(
         EventRecorder.Statement(
-          object, .slices, isWarning: true, reason: "IPFamilyNotSupported",
+          object, .slices, isWarning: true, reason: .ipFamilyNotSupported,
           note: "the slice has addresses of \(family), and none of the Pods of its namespaces in "
             + "this cluster has one: they cannot enter it"))
     }

@@ -153,7 +153,7 @@ public struct PodKeeper: Sendable {
     }
     return Repair(
       kind: .silent, pod: pod.name,
-      requests: [.markNotReady(pod.object, reason: "NotAnswering", at: now.wall)],
+      requests: [.markNotReady(pod.object, reason: PodReason.notAnswering.rawValue, at: now.wall)],
       uid: pod.object.uid)
   }
 

@@ -136,7 +136,7 @@ extension ServiceRoutes {
     }
     return [
       .init(
-        borrower.service.object, .services, isWarning: true, reason: "PolicyNotApplied", note: note)
+        borrower.service.object, .services, isWarning: true, reason: .policyNotApplied, note: note)
     ]
   }
 }

@@ -39,12 +39,12 @@ enum OutsideClients {
       let note =
         "with \(ObjectNames.span)=true, \(client) can get an endpoint in another cluster, which only Pods of the "
         + "slice reach. If the Service has other clients, export it without the annotation, or give it a front door"
-      out.append(.init(service.object, .services, reason: "RemoteEndpoints", note: note))
+      out.append(.init(service.object, .services, reason: .remoteEndpoints, note: note))
     } else if rules.chooser == .dns, rules.readers == .nobody, !service.isPlaceholder {
       let note =
         "the name also lists members in other clusters, which only Pods of the slice reach. "
         + "Give other clients a Service that is not exported"
-      out.append(.init(service.object, .services, reason: "RemoteMembers", note: note))
+      out.append(.init(service.object, .services, reason: .remoteMembers, note: note))
     }
     return out
   }
@@ -59,7 +59,7 @@ enum OutsideClients {
       "only other clusters serve this Service, and the clients of its load balancer, node "
       + "ports and external IPs cannot reach them. \(advice)"
     return .init(
-      service.object, .services, isWarning: true, reason: "OutsideClientsUnserved", note: note)
+      service.object, .services, isWarning: true, reason: .outsideClientsUnserved, note: note)
   }
 
   private static func misled(by borrower: Borrower) -> EventRecorder.Statement {
@@ -72,7 +72,7 @@ enum OutsideClients {
   }
 
   private static func risk(for service: K8s.Service, _ note: String) -> EventRecorder.Statement {
-    .init(service.object, .services, isWarning: true, reason: "OutsideClientsAtRisk", note: note)
+    .init(service.object, .services, isWarning: true, reason: .outsideClientsAtRisk, note: note)
   }
 
   static func closedDoor(of service: K8s.Service, because reason: String) -> EventRecorder.Statement
@@ -83,7 +83,7 @@ enum OutsideClients {
   private static func limitedDoor(of service: K8s.Service, _ note: String)
     -> EventRecorder.Statement
   {
-    .init(service.object, .services, isWarning: true, reason: "FrontDoorLimited", note: note)
+    .init(service.object, .services, isWarning: true, reason: .frontDoorLimited, note: note)
   }
 }
 

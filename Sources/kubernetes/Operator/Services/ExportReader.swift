@@ -80,27 +80,29 @@ public struct ExportReader {
 
   private mutating func read(_ export: K8s.ServiceExport) {
     let key = export.key
-    func invalid(_ reason: String, _ message: String) {
+    func invalid(_ reason: ExportReason, _ message: String) {
       self.finding = Finding(
-        export: key, valid: Condition("Valid", false, reason: reason, message: message))
+        export: key, valid: Condition("Valid", false, reason: reason.rawValue, message: message))
     }
     // A Service that Starling created stands for an import, and cannot be exported again.
     let found = reader.get(K8s.Service.self, key)
     guard reader.isKnown(ObjectID(.services, key)) else {
       return invalid(
-        "NoService",
+        .noService,
         "Service \(key) is unreadable, or its namespace has more objects than the peer can watch")
     }
     guard let service = found, !service.isTerminating, !service.isOurs else {
       let hint =
         found?.isOurs == true ? "; Starling's own Service of that name leads to the import" : ""
-      return invalid("NoService", "Service \(key) not found" + hint)
+      return invalid(.noService, "Service \(key) not found" + hint)
     }
     guard !service.isExternalName else {
-      return invalid("InvalidServiceType", "Services of type ExternalName cannot be exported")
+      return invalid(.invalidServiceType, "Services of type ExternalName cannot be exported")
     }
     var finding = Finding(
-      export: key, valid: Condition("Valid", true, reason: "Valid", message: "the Service exists"))
+      export: key,
+      valid: Condition(
+        "Valid", true, reason: ExportReason.valid.rawValue, message: "the Service exists"))
     finding.slice = reader[\.namespaces, key.namespace]
     if let slice = finding.slice {
       finding.problem = add(export, service, to: slice)

@@ -48,14 +48,18 @@ struct ExportStatus {
     _ finding: ExportReader.Finding, _ found: ServiceImport?, cluster: String, refusal: String?
   ) -> Condition {
     if !finding.valid.status {
-      return Condition("Ready", false, reason: "Failed", message: finding.valid.message)
+      return Condition(
+        "Ready", false, reason: ExportReason.failed.rawValue, message: finding.valid.message)
     }
-    if let refusal { return Condition("Ready", false, reason: "Pending", message: refusal) }
+    if let refusal {
+      return Condition("Ready", false, reason: ExportReason.pending.rawValue, message: refusal)
+    }
     guard found?.export(of: cluster) != nil else {
-      return Condition("Ready", false, reason: "Pending", message: "not published yet")
+      return Condition(
+        "Ready", false, reason: ExportReason.pending.rawValue, message: "not published yet")
     }
     return Condition(
-      "Ready", true, reason: "Exported",
+      "Ready", true, reason: ExportReason.exported.rawValue,
       message: "exported into slice \(finding.slice ?? "")")
   }
 

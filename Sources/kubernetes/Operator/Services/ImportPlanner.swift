@@ -213,23 +213,23 @@ public struct ImportPlanner {
   }
 
   private func status(_ ips: [String], _ families: [IPAddress.Family], _ id: ObjectID) -> JSON {
-    func unready(_ reason: String, _ message: String) -> Condition {
-      Condition("Ready", false, reason: reason, message: message)
+    func unready(_ reason: ImportReason, _ message: String) -> Condition {
+      Condition("Ready", false, reason: reason.rawValue, message: message)
     }
     let isHeadless = service.type == .headless
     let ready =
       if families.isEmpty {
-        unready("IPFamilyNotSupported", "this cluster has none of the service's IP families")
+        unready(.ipFamilyNotSupported, "this cluster has none of the service's IP families")
       } else if isHeadless, planner.path == .gateways, service.clusters != [reader.cluster] {
         unready(
-          "HeadlessNotSupported",
+          .headlessNotSupported,
           "without node agents, Pods reach other clusters only at a ClusterIP")
       } else if routes.overall?.shares.isEmpty == true {
-        unready("Pending", pendingReason ?? "no ready endpoint can be reached")
+        unready(.pending, pendingReason ?? "no ready endpoint can be reached")
       } else if !isHeadless, ips.isEmpty {
-        unready("Pending", pendingReason ?? "no address allocated yet")
+        unready(.pending, pendingReason ?? "no address allocated yet")
       } else {
-        Condition("Ready", true, reason: "Ready", message: staleness)
+        Condition("Ready", true, reason: ImportReason.ready.rawValue, message: staleness)
       }
     return [
       "clusters": .array(service.clusters.map { ["cluster": .string($0)] }),

@@ -23,12 +23,12 @@ struct NameNotes {
         : "New Pods get \(Shadows.portVariable(of: have.name))=tcp://... and other variables for it, "
           + "unless they set enableServiceLinks: false. "
       add(
-        "StandIn",
+        .standIn,
         "stands in for the Service of another cluster; kubectl apply replaces it, and \(helm). "
           + variables + create)
     } else if input.slice?.dns.ordinaryNames == false {
       add(
-        "Alias",
+        .alias,
         "is an alias of dns.clusterLocal; to replace it apply a Service with an explicit "
           + "`type`, and \(helm) --force-conflicts; dns.ordinaryNames needs no `type`. " + create)
     }
@@ -39,7 +39,7 @@ struct NameNotes {
       claim.time.upperBound == .max
       ? "If it should lead to the other clusters, delete the ServiceExport or run: \(command(true))"
       : "If none comes, it soon leads to the other clusters. For no wait, run: \(command(true))"
-    add("NameKeptFree", "the name is kept free for your Service, because \(claim.reason). \(cure)")
+    add(.nameKeptFree, "the name is kept free for your Service, because \(claim.reason). \(cure)")
   }
 
   mutating func isImpossible() {
@@ -63,19 +63,19 @@ struct NameNotes {
   mutating func hides(_ other: String) {
     let cure = "Accept that with `\(command(true))`"
     guard input.have != nil else { return withheld("it could hide \(other)", cure: cure) }
-    warn("HidesName", "it can hide \(other). \(cure), or remove it with `\(command(false))`")
+    warn(.hidesName, "it can hide \(other). \(cure), or remove it with `\(command(false))`")
   }
 
   private mutating func withheld(_ reason: String, cure: String) {
     warn(
-      "NoStandIn",
+      .noStandIn,
       "the name \(input.name.name) does not lead to the other clusters, because \(reason). \(cure). "
         + "If clients call \(standardName), run `\(command(false))`")
   }
 
   // MARK: Borrowed endpoints
 
-  mutating func doesNotSpan(_ note: String) { warn("NotSpanning", note) }
+  mutating func doesNotSpan(_ note: String) { warn(.notSpanning, note) }
 
   /// Reports the ports of a Service that no other cluster exports.
   static func unmatchedPorts(
@@ -93,7 +93,7 @@ struct NameNotes {
 
   mutating func member(_ hostname: String, hides other: String) {
     warn(
-      "HidesName",
+      .hidesName,
       "members of other clusters such as \(hostname).\(input.name.name) get no name here, because it would "
         + "hide \(other). Rename the Service, or accept that with `\(command(true))`")
   }
@@ -136,7 +136,7 @@ struct NameNotes {
       if let reason { statements.insert(OutsideClients.closedDoor(of: have, because: reason)) }
     }
     if let other = input.namespace?.standInWish(for: input.name.name), input.wish == nil {
-      warn("InvalidLabel", "the namespace's label \(label) is \"\(other)\"; \(expected)")
+      warn(.invalidLabel, "the namespace's label \(label) is \"\(other)\"; \(expected)")
     }
     guard input.isDisplaced else { return }
     let hasMoved = ImportPlanner.wasInNamespace(input.importObject)
@@ -144,7 +144,7 @@ struct NameNotes {
       ". If none does, run `kubectl annotate -n \(input.name.namespace) serviceimport \(input.name.name) "
       + "\(ImportPlanner.movedKey)-`"
     add(
-      "QuotaSpared",
+      .quotaSpared,
       "the Service \(input.name.derivedName) is in \(input.reader.configuration.home), to spare this "
         + "namespace's quota. If an Ingress or a route needs it here, free a place and run `\(command(true))`"
         + (hasMoved ? accept : ""), isWarning: hasMoved)
@@ -160,11 +160,11 @@ struct NameNotes {
     "kubectl label --overwrite namespace \(input.name.namespace) \(label)=\(wish)"
   }
 
-  private mutating func warn(_ reason: String, _ note: String) {
+  private mutating func warn(_ reason: EventReason, _ note: String) {
     add(reason, note, isWarning: true)
   }
 
-  private mutating func add(_ reason: String, _ note: String, isWarning: Bool = false) {
+  private mutating func add(_ reason: EventReason, _ note: String, isWarning: Bool = false) {
     guard let object = input.have?.object ?? input.importObject else { return }
     statements.insert(
       EventRecorder.Statement(

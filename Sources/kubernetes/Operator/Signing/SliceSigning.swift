@@ -23,7 +23,6 @@ public struct SliceSigning: Sendable {
   public static let retryDelay: Duration = .seconds(10)
   /// A change that is dated further ahead than this was signed by a wrong clock.
   private static let aheadMilliseconds: UInt64 = 60_000
-  private static let waitReason = "DeletionWaits"
 
   public struct Facts: Sendable {
     public var objects: [SliceObject]
@@ -76,7 +75,9 @@ public struct SliceSigning: Sendable {
 
     /// The statements that last, and that no object's status shows.
     public var warnings: [EventRecorder.Statement] {
-      statements.filter { $0.reason == SliceSigning.waitReason }.sorted { $0.about < $1.about }
+      statements.filter { $0.reason == EventReason.deletionWaits.rawValue }.sorted {
+        $0.about < $1.about
+      }
     }
 
     fileprivate mutating func recheck(after delay: Duration) {
@@ -167,7 +168,7 @@ public struct SliceSigning: Sendable {
       AppliedSpec($0, changeset: changeset, time: change.time)
     }
     return .init(
-      change.object?.object ?? Self.reference(to: change.slice), .slices, reason: "Signed",
+      change.object?.object ?? Self.reference(to: change.slice), .slices, reason: .signed,
       note: "changeset \(changeset.short): \(change.message)")
   }
 
@@ -399,7 +400,7 @@ public struct SliceSigning: Sendable {
     decision.recheck(after: silent.isEmpty ? .seconds(1) : Self.deletionDelay)
     // Clusters that drop their objects together withdraw their declarations within this delay.
     guard now.instant >= pending.since + Self.deletionDelay else { return }
-    func say(_ reason: String, _ fate: String) {
+    func say(_ reason: EventReason, _ fate: String) {
       decision.statements.insert(
         .init(
           Self.reference(to: name), .slices, isWarning: true, reason: reason,
@@ -409,11 +410,11 @@ public struct SliceSigning: Sendable {
     let cause = ownership.reasonToKeep(owned: owned)
     guard cause == nil, case .success(let grant) = grant(for: name, facts, now) else {
       decision.ledger.owned[name] = nil
-      return say("SliceKept", ", because \(cause ?? "this cluster may no longer sign it")")
+      return say(.sliceKept, ", because \(cause ?? "this cluster may no longer sign it")")
     }
     if !silent.isEmpty {
       say(
-        Self.waitReason,
+        .deletionWaits,
         " until these clusters answer: \(silent.prefix(10).joined(separator: ", ")). "
           + "To keep it, run `starling get slice \(name) -o yaml | starling apply -f -`")
     } else if isDue, facts.isSynced {

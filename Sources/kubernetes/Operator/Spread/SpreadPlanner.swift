@@ -91,22 +91,22 @@ struct SpreadPlanner: Sendable {
         own.report?.state != .notInSlice,
         let object = objects[ObjectID(.workloads, Self.key(name))]
       else { continue }
-      func say(_ reason: String, _ note: String, isWarning: Bool) {
+      func say(_ reason: EventReason, _ note: String, isWarning: Bool) {
         out.insert(.init(object, .workloads, isWarning: isWarning, reason: reason, note: note))
       }
       if let order = plan.scaleOrders.first(where: { $0.deployment == name }) {
         say(
-          "SpreadScaled",
+          .spreadScaled,
           "\(order.count) of the \(status.spread.replicas) replicas of slice \(order.slice) are to run here",
           isWarning: false)
       }
       if !own.isDrained, let obstacle = status.obstacle(of: own) {
-        say("SpreadLimited", "\(obstacle.text). \(obstacle.cure)", isWarning: true)
+        say(.spreadLimited, "\(obstacle.text). \(obstacle.cure)", isWarning: true)
       }
       guard own.report?.state == .scaling else { continue }
       if object.labels[Spread.consent] == nil, let cap = object.annotations[Spread.consent] {
         say(
-          "SpreadCap",
+          .spreadCap,
           "the annotation \(Spread.consent) allows \(cap) replicas. `kubectl rollout undo` restores older annotations; "
             + "a label of that name stays", isWarning: false)
       }
@@ -119,12 +119,12 @@ struct SpreadPlanner: Sendable {
         guard !reader.keepsOnePod(K8s.Deployment(object)) else {
           let note =
             "one Pod stays at a share of 0, because a cloud sends the clients of the Service \(service) straight to Pods"
-          say("SpreadKeepsPod", note, isWarning: false)
+          say(.spreadKeepsPod, note, isWarning: false)
           continue
         }
         let cure = own.isDrained ? "end the drain" : "give this cluster a share with perCluster.min"
         say(
-          "SpreadEmptiesService",
+          .spreadEmptiesService,
           "a share of 0 leaves the Service \(service) without these Pods, and its outside clients do not reach other "
             + "clusters. Give it a front door, \(cure), or send those clients elsewhere.",
           isWarning: true)
@@ -150,7 +150,8 @@ struct SpreadPlanner: Sendable {
             message: "\(status.spread.deployment): \(member.cluster): \(obstacle.text)")
         }
       }
-      return Condition("Spread", true, reason: "Placed", message: "every replica has a cluster")
+      return Condition(
+        "Spread", true, reason: SliceReason.placed.rawValue, message: "every replica has a cluster")
     }
   }
 

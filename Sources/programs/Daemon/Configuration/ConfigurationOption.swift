@@ -225,13 +225,13 @@ public struct ConfigurationOption: Hashable, Sendable {
       "Threads that send packets, and as many that receive; 0: half of the cores, at most 8."),
     .init(
       "ranges.pods", .list(.prefix), [],
-      "Pod address ranges of this cluster. Slices cannot overlap them."),
+      "Pod CIDRs of this cluster. Slices cannot overlap them."),
     .init(
       "ranges.services", .list(.prefix), [],
-      "Service address ranges of this cluster. Slices cannot overlap them."),
+      "Service CIDRs of this cluster. Slices cannot overlap them."),
     .init(
       "ranges.nodes", .list(.prefix), [],
-      "Node address ranges of this cluster. Slices cannot overlap them."),
+      "Node CIDRs of this cluster. Slices cannot overlap them."),
     .init(
       "limits.gossipBytesPerSecond", .integer(1024...1_000_000_000), 65_536,
       "Limit of gossip to one peer, in bytes per second."),

@@ -59,7 +59,7 @@ final class FleetMetrics: Sendable {
       labels: ["slice", "namespace", "service", "cluster"], rows)
     registry.replace(
       "starling_import_endpoints_failing",
-      help: "Those of them that fail their probes. Exports without any are left out.",
+      help: "Endpoints that fail their probes. Absent if none does.",
       labels: ["slice", "namespace", "service", "cluster"], failing)
     registry.replace(
       "starling_service_failed_over",
@@ -91,26 +91,28 @@ final class FleetMetrics: Sendable {
       return times
     }
     registry.replace(
-      "starling_cluster_up", help: "1 if a peer of the cluster is heard.", labels: ["cluster"],
+      "starling_cluster_up", help: "1 if a peer of the cluster is reachable.", labels: ["cluster"],
       clusters.map { ([$0], heard.contains($0) ? 1 : 0) })
     registry.replace(
       "starling_cluster_peers", help: "Admitted peers by cluster.", labels: ["cluster"],
       peers.map { ([$0.key], Double($0.value.admitted)) })
     registry.replace(
-      "starling_cluster_peers_up", help: "Peers that are heard, by cluster.", labels: ["cluster"],
+      "starling_cluster_peers_up", help: "Reachable peers by cluster.", labels: ["cluster"],
       peers.map { ([$0.key], Double($0.value.heard)) })
     registry.replace(
-      "starling_cluster_staleness_seconds", help: "Time since a peer of the cluster was heard.",
+      "starling_cluster_staleness_seconds",
+      help: "Time since the cluster was reachable. Its exports can be that old.",
       labels: ["cluster"],
       times.map { ([$0.key], (now.instant - $0.value).milliseconds / 1000) })
     registry.replace(
       "starling_cluster_clock_offset_seconds",
-      help: "How far the cluster's clock is ahead of this one.", labels: ["cluster"],
+      help: "How far the cluster's clock is ahead of this one, measured once a minute.",
+      labels: ["cluster"],
       offsets.map { ([$0.key], Double($0.value) / 1000) })
     let oldest = await examiner.engine.recentChanges().list.first { $0.inForceAt == nil }
     registry.gauge(
       "starling_change_pending_seconds",
-      help: "Age of the oldest change of an admin that is not in force here."
+      help: "Age of the oldest change of an admin that has not taken effect here."
     )
     .set(oldest.map { max(0, Double(now.wallMilliseconds) - Double($0.receivedAt)) / 1000 } ?? 0)
   }

@@ -16,7 +16,9 @@ enum SpreadMetrics {
       labels: labels, statuses.map { (names($0), Double($0.ready)) })
     registry.replace(
       "starling_spread_stuck",
-      help: "1 if a spread lacks room, caps or reports, or holds while alone.", labels: labels,
+      help:
+        "1 in the states NoRoom, PodsFailing, CapsTooLow, NoReport and Alone, and if an Unconfirmed peer should take over.",
+      labels: labels,
       statuses.map { (names($0), $0.isStuck ? 1 : 0) })
     registry.replace(
       "starling_spread_share", help: "The replicas that fall to a cluster.",

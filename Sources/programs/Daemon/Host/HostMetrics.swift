@@ -28,9 +28,10 @@ extension PeerHost {
     }
     let state = peer.state
     registry.gauge("starling_state_changesets", help: "Changesets held.").set(Double(state.count))
-    for name in ["starling_state_pending", "starling_state_waiting"] {
-      registry.gauge(name, help: "Pending changesets.").set(Double(state.waitingCount))
-    }
+    let pending = Double(state.waitingCount)
+    registry.gauge("starling_state_pending", help: "Pending changesets.").set(pending)
+    registry.gauge("starling_state_waiting", help: "The same as starling_state_pending.").set(
+      pending)
     registry.gauge("starling_state_conflicts", help: "Registers with more than one value.")
       .set(Double(state.conflictCount))
     registry.gauge(

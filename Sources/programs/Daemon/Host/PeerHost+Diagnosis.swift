@@ -52,7 +52,7 @@ extension PeerHost {
     )
     let delays = registry.histogram(
       "starling_change_in_force_seconds",
-      help: "Time from an admin's push until the change is in force here.")
+      help: "Time from an admin's push until the change has taken effect here.")
     joined.engine.observeInForce { change in
       guard let end = change.inForceAt else { return }
       delays.record(Double(end - change.pushedAt) / 1000)

@@ -10,34 +10,38 @@ extension ChangesetIntake.Verdict {
     do throws(WireError) {
       let changeset = try ChangesetCodec.decode(bytes, crypto: .sodium)
       return (
-        changeset, Self(.pending, reason: "Taken", message: "", id: changeset.id.hex)
+        changeset,
+        Self(.pending, reason: ChangesetReason.taken.rawValue, message: "", id: changeset.id.hex)
       )
     } catch {
       return (
-        nil, Self(.rejected, reason: "Malformed", message: "not a signed changeset: \(error)")
+        nil,
+        Self(
+          .rejected, reason: ChangesetReason.malformed.rawValue,
+          message: "not a signed changeset: \(error)")
       )
     }
   }
 
   init(_ outcome: IngestOutcome, of changeset: Changeset) {
-    let (phase, reason): (ChangesetIntake.Phase, String) =
+    let (phase, reason): (ChangesetIntake.Phase, ChangesetReason) =
       switch outcome {
-      case .accepted, .duplicate: (.accepted, "Accepted")
-      case .superseded: (.superseded, "Superseded")
-      case .notCounting: (.rejected, "NotCounting")
-      case .pending: (.pending, "GrantUnknown")
-      case .refused(.unknownGrant): (.pending, "GrantUnknown")
-      case .refused(.fromFuture): (.pending, "ClockAhead")
-      case .held, .refused(.tooFast): (.pending, "RateLimited")
-      case .refused(.void): (.rejected, "NotCounting")
-      case .refused(.unauthorised): (.rejected, "Unauthorised")
-      case .refused(.badSignature), .refused(.tooFewSignatures): (.rejected, "BadSignature")
-      case .refused(.otherClusterSet): (.rejected, "OtherClusterSet")
-      case .refused(.overQuota): (.rejected, "OverQuota")
-      case .refused: (.rejected, "Refused")
+      case .accepted, .duplicate: (.accepted, .accepted)
+      case .superseded: (.superseded, .superseded)
+      case .notCounting: (.rejected, .notCounting)
+      case .pending: (.pending, .grantUnknown)
+      case .refused(.unknownGrant): (.pending, .grantUnknown)
+      case .refused(.fromFuture): (.pending, .clockAhead)
+      case .held, .refused(.tooFast): (.pending, .rateLimited)
+      case .refused(.void): (.rejected, .notCounting)
+      case .refused(.unauthorised): (.rejected, .unauthorised)
+      case .refused(.badSignature), .refused(.tooFewSignatures): (.rejected, .badSignature)
+      case .refused(.otherClusterSet): (.rejected, .otherClusterSet)
+      case .refused(.overQuota): (.rejected, .overQuota)
+      case .refused: (.rejected, .refused)
       }
     self.init(
-      phase, reason: reason, message: outcome.sentence, id: changeset.id.hex,
+      phase, reason: reason.rawValue, message: outcome.sentence, id: changeset.id.hex,
       author: changeset.author.hex)
   }
 }

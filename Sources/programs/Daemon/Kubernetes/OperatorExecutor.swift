@@ -165,6 +165,7 @@ actor OperatorExecutor: PassExecutor {
     let results = try? await engine.submit(ChangesetCodec.encode(changeset), from: nil)
     return results?.first.map { ChangesetIntake.Verdict($0.outcome, of: changeset) }
       ?? ChangesetIntake.Verdict(
-        .pending, reason: "Unavailable", message: "the peer cannot take changes now")
+        .pending, reason: ChangesetReason.unavailable.rawValue,
+        message: "the peer cannot take changes now")
   }
 }

@@ -92,7 +92,9 @@ extension Platform {
   func setCommonMetrics(in registry: MetricsRegistry) {
     for (outcome, count) in dns.counters.byOutcome.sorted(by: { $0.key < $1.key }) {
       registry.counter(
-        "starling_dns_answers_total", help: "DNS messages by outcome.", labels: ["outcome": outcome]
+        "starling_dns_answers_total",
+        help: "DNS messages by outcome; forwarded: passed to the host's other DNS servers.",
+        labels: ["outcome": outcome]
       ).raise(to: count)
     }
     connections.setMetrics(in: registry)

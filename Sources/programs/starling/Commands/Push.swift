@@ -15,7 +15,8 @@ struct Push: AsyncParsableCommand {
   @Argument(help: "Files of `kind: SignedChangeset`; - is standard input.", completion: .file())
   var files: [String]
 
-  @Flag(help: "Wait until the change is in force in every cluster, and show how long that took.")
+  @Flag(
+    help: "Wait until the change has taken effect in every cluster, and show how long that took.")
   var wait = false
 
   @Option(help: ArgumentHelp("Time limit of --wait.", valueName: "duration"))

@@ -73,7 +73,8 @@ struct Root: AsyncParsableCommand {
         "Void every changeset that is dated within this time before now.", valueName: "duration"))
     var dropSince: DurationArgument?
 
-    @Flag(help: "Wait until the change is in force in every cluster, and show how long that took.")
+    @Flag(
+      help: "Wait until the change has taken effect in every cluster, and show how long that took.")
     var wait = false
 
     @Option(help: ArgumentHelp("Time limit of --wait.", valueName: "duration"))

@@ -17,7 +17,7 @@ struct Slice: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "create", abstract: "Create a slice.",
       discussion: """
-        Without options, the slice has all clusters with all their namespaces, and a range that none of them uses. \
+        Without options, the slice has all clusters with all their namespaces, and a CIDR that none of them uses. \
         Like the slice of `install`, it has cluster.local names, lets traffic follow replicas, and allows front doors.
 
         A Kubernetes cluster that you name with --context becomes a member, and the slice's namespaces get its label there.

@@ -4,7 +4,8 @@ import Base
 
 /// Flags of commands that sign a change and send it.
 struct ChangeOptions: ParsableArguments {
-  @Flag(help: "Wait until the change is in force in every cluster, and show how long that took.")
+  @Flag(
+    help: "Wait until the change has taken effect in every cluster, and show how long that took.")
   var wait = false
 
   @Option(help: ArgumentHelp("Time limit of --wait.", valueName: "duration"))

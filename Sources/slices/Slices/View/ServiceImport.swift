@@ -125,14 +125,23 @@ public struct ServiceImport: Hashable, Sendable {
 /// The reason why exports of one service do not agree, with the reason's name in the MCS API.
 public struct ExportConflict: Hashable, Sendable {
   public enum Reason: String, CaseIterable, Hashable, Sendable {
+    /// `Conflict=True`. The exports differ in their ports.
     case port = "PortConflict"
+    /// `Conflict=True`. The exports differ in whether they are headless.
     case type = "TypeConflict"
+    /// `Conflict=True`. The exports differ in `sessionAffinity`.
     case sessionAffinity = "SessionAffinityConflict"
+    /// `Conflict=True`. The exports differ in `sessionAffinityConfig`.
     case sessionAffinityConfig = "SessionAffinityConfigConflict"
+    /// `Conflict=True`. The exports differ in `exportedAnnotations`.
     case annotations = "AnnotationsConflict"
+    /// `Conflict=True`. The exports differ in `exportedLabels`.
     case labels = "LabelsConflict"
+    /// `Conflict=True`. The exports differ in `internalTrafficPolicy`.
     case internalTrafficPolicy = "InternalTrafficPolicyConflict"
+    /// `Conflict=True`. The exports differ in `trafficDistribution`.
     case trafficDistribution = "TrafficDistributionConflict"
+    /// `Conflict=True`. The exports differ in their IP families.
     case ipFamily = "IPFamilyConflict"
   }
 

@@ -143,30 +143,33 @@ public struct MemberView: Hashable, Sendable {
 
 /// A part of the converged state that is not acted on, and why.
 public struct ViewProblem: Hashable, Comparable, Sendable, CustomStringConvertible {
+  /// Only a view with an `Importer` has `endpointOverlap`. `exportConflict` follows KEP-1645.
   public enum Reason: String, Hashable, Sendable {
-    /// The section is not valid; the last valid one stays in force.
+    /// A section is invalid. The last valid one still applies. *Fix:* Apply the manifest again.
     case invalidSection = "InvalidSection"
-    /// Two users of one address range; the member is held and never renumbered by itself.
+    /// A CIDR is used twice. *Fix:* Choose another `block`, `furtherBlocks` or `cidr`. Starling never renumbers a member.
     case addressConflict = "AddressConflict"
-    /// The namespace belongs to another slice of that cluster.
+    /// The namespace belongs to another slice. *Fix:* Remove it from one slice.
     case namespaceConflict = "NamespaceConflict"
-    /// The cluster keeps the namespace to itself.
+    /// The cluster has not allowed a namespace. *Fix:* [Label the namespace](docs/reference/kubernetes.md#namespaces).
     case notConsented = "NotConsented"
-    /// The member is not an admitted cluster.
+    /// A member is not in the ClusterSet. *Fix:* Let the cluster join, or remove the member.
     case notAdmitted = "NotAdmitted"
-    /// The topology names a cluster that is not a member.
+    /// The topology names a cluster that is not a member. *Fix:* Correct `topology`.
     case invalidLink = "InvalidLink"
-    /// The endpoint is outside of what its cluster may name.
+    /// An endpoint is outside of its cluster's addresses. *Fix:* With overlay `none`, set `ranges.pods` and `ranges.nodes`.
     case invalidEndpoint = "InvalidEndpoint"
-    /// The endpoint's address belongs to the importer or to an earlier member. Only a view with an `Importer` has it.
+    /// An endpoint's address belongs to this cluster or to an earlier member. *Fix:* See [overlay
+    /// `none`](docs/reference/slices.md#overlay-none).
     case endpointOverlap = "EndpointOverlap"
-    /// Two services claim one alias; the first holder keeps it.
+    /// Two services claim an alias. The first holder keeps it. *Fix:* Rename one alias.
     case aliasConflict = "AliasConflict"
-    /// The slice lets other clusters export the service.
+    /// The slice does not allow this cluster's export. *Fix:* Change `exports.rules`.
     case notPermitted = "NotPermitted"
-    /// A cluster exports more services than the slice lets it.
+    /// A cluster exports too many services. Kubernetes clusters write its imports at 20 requests a second. *Fix:* Raise
+    /// `exports.servicesPerCluster`.
     case exportLimit = "ExportLimit"
-    /// Exports of one service differ (KEP-1645); the oldest wins.
+    /// Exports of one service differ. The oldest wins. *Fix:* Make the Services equal.
     case exportConflict = "ExportConflict"
   }
 
