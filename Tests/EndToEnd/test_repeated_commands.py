@@ -39,7 +39,7 @@ class Row:
     writes: int = 1
     """The number of its files or changes. It is killed at each."""
     tests: tuple[str, ...] = ()
-    """The tests that repeat or interrupt it in Kubernetes, as FILE::NAME."""
+    """The tests that repeat or interrupt it in Kubernetes or on a packaged host, as FILE::NAME."""
 
 
 def here(name):
@@ -85,6 +85,11 @@ TABLE = [
         after="export shop/db --active-active --yes"),
     Row("token seal", STATES, "--all --yes", WITH_J),
     Row("undrain", STATES, "a", "drain a --over 0s --yes"),
+    Row("cluster bootstrap", STATES, tests=(
+        "EndToEnd/test_bootstrap.py::test_git_gets_no_secret_and_bad_input_writes_nothing",)),
+    Row("up", STATES, tests=(
+        "EndToEnd/test_host_mistakes.py::test_a_second_run_changes_only_the_settings_that_it_is_given",)),
+    Row("down", STATES, tests=("EndToEnd/test_up.py::test_down_with_a_key_leaves_the_clusterset_and_keeps_the_key",)),
     Row("install", STATES, tests=(
         "EndToEnd/test_install.py::test_a_second_install_plans_nothing",
         "EndToEnd/test_repair.py::test_a_second_install_keeps_edits_and_restarts_nothing",
@@ -119,6 +124,7 @@ TABLE = [
     Row("slice create", STATES, GREEN, "delete slice green --force --yes", again=1,
         tests=here("test_slice_create_names_the_labels_that_an_interrupted_run_left_out")),
 
+    Row("invite", STEPS, "d"),
     Row("rebalance", STEPS, "shop/web --yes", f"export {EXPORT}"),
     Row("replace", STEPS, "{j} --yes", WITH_J),
     Row("rollback", STEPS, "blue --yes", f"{BLUE}; apply -f {{longer}} --yes"),
@@ -137,6 +143,9 @@ def test_the_table_has_each_command():
     lines = set(surface_programs.commands(described, "starling"))
     names = {line.removeprefix("command starling ") for line in lines if line.startswith("command starling ")}
     groups = {name.rpartition(" ")[0] for name in names}
+    # The table has a command under its shortest name: `admit` for `cluster admit`.
+    aliases = re.findall(r"(?m)^  (\S+) +starling (\S+ \1)$", starling("help", "aliases"))
+    names = {name for name in names if not any(f"{name} ".startswith(f"{grouped} ") for _, grouped in aliases)}
     assert {row.command for row in TABLE} == names - groups
     assert len({(row.command, row.kind) for row in TABLE}) == len(names - groups), "a command has two kinds"
     assert {row.command for row in TABLE if row.removes} == {
