@@ -32,6 +32,7 @@ struct IsolationPorts: Hashable, Sendable {
   }
 
   /// Returns a port of a Service that is listed in place of its Pods' port.
+  /// A named `targetPort` has no number here, so it is checked only for exports.
   static func mistaken(_ service: K8s.Service, _ allowed: Set<PolicyPort>) -> ServicePort? {
     let ports = service.ports.compactMap { port -> ServicePort? in
       guard let number = port.number, let transport = TransportProtocol(rawValue: port.transport)

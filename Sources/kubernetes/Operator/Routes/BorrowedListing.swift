@@ -12,6 +12,7 @@ enum BorrowedListing: Comparable {
   case flowsOnly
   /// kube-proxy uses it, together with terminating Pods, once the Service has no ready endpoint (`CategorizeEndpoints` in
   /// `topology.go`).
+  /// Calico's eBPF mode ignores it, according to its sources.
   case serving
   case ready
 

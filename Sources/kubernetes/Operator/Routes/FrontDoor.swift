@@ -4,6 +4,8 @@ internal import NodeObjects
 internal import Slices
 
 /// Whether nodes let the outside clients of a Service pass to other clusters.
+///
+/// Each node's feed checks the Service's annotation and the namespace's label again, so a peer alone cannot open a door.
 enum FrontDoor: Equatable {
   /// The Service asks for none, or needs none because the slice has no overlay.
   case absent

@@ -7,6 +7,7 @@ internal import Slices
 /// StatefulSets of several clusters may all have an `etcd-0`, and an endpoint is absent while its Pod is made again. So a
 /// name stays with the cluster that had it first, and this cluster's own Pods always win. The record is an annotation,
 /// which outlasts the peer.
+/// A cluster loses its names when its export ends.
 struct MemberOwners {
   static let annotation = "starling.dev/members"
   /// An entry has up to 128 bytes, and all annotations of an object have to fit into 256 KiB.

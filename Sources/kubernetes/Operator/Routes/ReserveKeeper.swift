@@ -6,6 +6,9 @@ internal import Slices
 ///
 /// It acts only if no peer has, needs no slice state, and changes no address. It cannot undo a peer's later
 /// decision: one watch brings the own and the borrowed EndpointSlices in order, and each request names a resource version.
+///
+/// It switches all ports together. It cannot plan the nodes' refusals, so after its failover the outside clients time out until
+/// a peer returns.
 public struct ReserveKeeper: Sendable {
   /// The values of the label `ObjectNames.yieldsTo`: the own endpoints beside which borrowed ones must not be ready.
   enum Precedence: String {

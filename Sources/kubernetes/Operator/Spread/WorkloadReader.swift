@@ -163,6 +163,7 @@ struct WorkloadReader: Sendable {
     // The status lags behind a count that was just lowered.
     (out.count, out.ready) = (out.replicas, min(out.replicas, Int(deployment.availableReplicas)))
     out.readyDelay = .seconds(deployment.minReadySeconds)
+    // A blocked rollout moves the last Pod only from a full cluster, and only if this is false (`RoomTracker`).
     out.hasOutsideClients = !entrances(of: deployment).isEmpty
     if keepsOnePod(deployment) { out.leastCount = min(1, out.count) }
     addPods(of: deployment, to: &out, in: objects)
@@ -198,6 +199,7 @@ struct WorkloadReader: Sendable {
         Int(deployment.updatedReplicas) - unschedulableOfSets[key, default: 0] == ready
       {
         hasUnreadyPods = false
+        // Beside a ready old Pod the rollout counts as blocked: the failed replicas and one more have to run elsewhere first.
         rollout.isHeldByFailedPods = isFull && ready == workload.ready && workload.replicas > 1
         rollout.isBlocked = isFull && !rollout.isHeldByFailedPods
       }
