@@ -1,7 +1,7 @@
 public import Base
 
 /// The guests that have left a host's slices. Their connections go on while their link forwards, and have to be reset
-/// once it does not.
+/// once it does not. It knows only the last `limit` guests that left while this process ran.
 public struct FormerGuests: Sendable {
   public static let limit = 256
 

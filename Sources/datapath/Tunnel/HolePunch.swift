@@ -21,7 +21,8 @@ struct HolePunch: Sendable {
   /// What the links of a pair share, because routers see one flow for all of them.
   ///
   /// The datagram that opens a site's NATs has to pass all of them, and must not reach those of the far side. Their number
-  /// is unknown, so it goes a hop further in each round that no earlier one can spoil, and then begins again.
+  /// is unknown, so it goes a hop further in each round that no earlier one can spoil, and then begins again. So each further
+  /// router costs about a minute, and more if the two sites differ in depth and are few hops apart.
   struct Reach: Sendable {
     private static let range = 2...5
 

@@ -5,6 +5,8 @@ internal import Base
 ///
 /// A firewall or a broken path may drop one flow, so a lane has its port only while probes from there are answered. They
 /// are sent only under load. Lane 0 always uses the session's own flow.
+///
+/// When a lane gets or loses its port, its packets can overtake those under way, as after a change of route.
 struct LanePorts: Sendable {
   /// The first number of these probes: behind it come the round and, in the last byte, the lane.
   static let numbers: UInt64 = 1 << 62

@@ -175,6 +175,7 @@ public struct TunnelTiming: Sendable {
   public var streamHello: Duration = .seconds(1)
   /// How long an unused stream stays open.
   public var streamLinger: Duration = .seconds(30)
+  /// The pause after a stream that failed or brought no answer. It grows up to `streamRetryMost`.
   public var streamRetry: Duration = .seconds(1)
   public var streamRetryMost: Duration = .seconds(60)
   /// How often UDP is tested while a stream is in use; less often, up to `udpTestMost`, where it worked

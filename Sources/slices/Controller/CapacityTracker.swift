@@ -3,6 +3,8 @@ internal import Slices
 
 /// Remembers how many endpoints the exports of one slice have had, so that traffic leaves at once and returns calmly.
 /// All times are milliseconds.
+///
+/// Each process has its own history, so two peers of a cluster can answer a headless name differently.
 struct CapacityTracker: Sendable {
   /// How long endpoints have to stay ready before they replace borrowed ones.
   static let hold: UInt64 = 20_000

@@ -1,7 +1,8 @@
 internal import Base
 internal import Slices
 
-/// Turns the platform's probes into the health that this cluster publishes with its exports.
+/// Turns the platform's probes into the health that this cluster publishes with its exports. So other clusters get results
+/// only when they change.
 ///
 /// It begins with what the registers say, so a new leader or a restarted host goes on where the last process stopped.
 struct HealthLedger: Sendable {

@@ -16,7 +16,8 @@ struct ReachabilityTracker: Sendable {
   private(set) var silence = SilenceTracker()
   private var own: OwnCapacity
   private var capacities: [String: CapacityTracker] = [:]
-  /// Round trips in microseconds, keyed by cluster. They follow only large changes, so that the nearest cluster does not flap.
+  /// Round trips in microseconds, keyed by cluster. They follow only changes of more than a third and 5 ms, so that the
+  /// nearest cluster does not flap.
   private var roundTrips: [String: Int] = [:]
   /// When faltering clusters are given up, keyed by slice and cluster.
   private var giveUpAt: [String: [String: Instant]] = [:]

@@ -1,6 +1,9 @@
 internal import Base
 
 /// Decides which clusters are demoted, because none of their peers has been heard for a while.
+///
+/// A busy peer acts on it up to `PassSchedule.livenessSlack` later. A host's peer inherits no demotion, so after a restart it
+/// counts `demotionDelay` again.
 struct SilenceTracker: Sendable {
   /// How long a cluster may be unheard. The restart of a cluster's only peer takes less, and moves no traffic.
   static let demotionDelay: Duration = .seconds(15)

@@ -9,7 +9,8 @@ internal import Rulesets
 /// tunnels. So the packets go to the gateway's node, which forwards them to the Pod. That node may have a firewall, or an
 /// agent of an earlier release. A shortcut is therefore used only after a probe has passed it, and until a ping is lost.
 ///
-/// It is for IPv4 only: over IPv6, a node with such a tunnel has to turn segmentation offload off.
+/// It is for IPv4 only: over IPv6, a node with such a tunnel has to turn segmentation offload off. A node with a VPN's device
+/// takes no shortcut either; see `PodTunnels`.
 public struct GatewayShortcuts: Sendable {
   /// The underlay addresses of a gateway.
   public struct Place: Hashable, Comparable, Sendable {
