@@ -22,7 +22,8 @@ public enum ImageLoaderPod {
     else exec ctr -n k8s.io images import -; fi
     """
 
-  /// Returns the command that reads one archive from standard input, in the Pod of a Node.
+  /// Returns the command that reads one archive from standard input, in the Pod of a Node. It calls the node's own `ctr`,
+  /// `k3s ctr`, `docker` or `podman`. Only `ctr` is tested.
   public static func command(on node: KubernetesObject) -> [String] {
     // Docker keeps its own images, so minikube also loads them this way (pkg/minikube/cruntime/docker.go).
     let runtime = node.status.at("nodeInfo", "containerRuntimeVersion")?.string ?? ""

@@ -69,7 +69,8 @@ public struct NameClaim: Hashable, Sendable {
 
   /// Decides what an uninstall takes out of the ClusterSet.
   ///
-  /// - Parameter isAsserted: the user gave the name. That counts only if nothing speaks against it.
+  /// - Parameter isAsserted: the user gave the name. That counts only if the cluster has no peer left, and no peer of
+  ///   the name is alive or recorded for another cluster.
   public func departure(isAsserted: Bool) -> Departure {
     guard !isCopy else { return .stays }
     let own = held.union(lost)

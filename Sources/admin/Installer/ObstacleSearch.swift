@@ -16,6 +16,7 @@ public struct ObstacleSearch: Sendable {
 
   /// Rights, quotas and policies that were applied a moment ago need some seconds to take effect.
   private static let admissionPatience: Duration = .seconds(30)
+  /// How long an address pool may be empty. `install` then uses node ports, or stops if a flag asked for the load balancer.
   private static let addressPatience: Duration = .seconds(10)
   /// The messages of admission plugins that refuse a Pod for what it is, and not for a passing fault.
   private static let refusals = [

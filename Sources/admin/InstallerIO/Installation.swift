@@ -159,6 +159,8 @@ public struct Installation: Sendable {
     }
   }
 
+  /// A plan lacks what depends on a load balancer's answer: new addresses, and a change to TCP only. It does not check
+  /// whether a cluster that has joined is in `request.slice`.
   private func printPlans(_ sites: [Site]) {
     for site in sites {
       guard let plan = site.plan else { continue }

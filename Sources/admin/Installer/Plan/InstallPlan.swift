@@ -29,7 +29,7 @@ public struct InstallPlan: Sendable {
 
   init() {}
 
-  /// Plans `starling install`, but for the admission of its peers.
+  /// Plans `starling install`, but for the admission of its peers. It starts peers and a standby that were scaled to 0.
   ///
   /// - Parameter force: replaces edits that cannot stay, and ignores nodes that are down and lost tunnels.
   public init(
