@@ -115,7 +115,8 @@ public final class PeerHost: Service, Sendable {
   ///
   /// - Parameters:
   ///   - token: of a peer that may not be admitted yet.
-  ///   - isAttended: a person waits for the result. A missing address is then a mistake, and not one of a boot.
+  ///   - isAttended: true during `join` and `admit`. A missing DNS listen address then fails the command. At boot its
+  ///     interface may not be up yet.
   func boot(
     _ identity: PeerIdentity, with token: JoinToken? = nil, isAttended: Bool = false
   ) async throws {
