@@ -43,6 +43,8 @@ SECTIONS = {
         "ProbeResults.limit": "ports that one node or host probes. Above about 400, a failure takes longer to notice",
         "HTTPCheck.limit": "endpoints that a host checks by HTTP. Others get the TCP probe",
         "TablePlanner.fallbackLimit": "endpoints of a slice to which nodes can fail over without a peer",
+        "TablePlanner.closedLimit":
+            "ports of remote endpoints, of all Services without local Pods, at which nodes refuse outside clients",
         "NodeDoor.targetLimit": "ports of remote endpoints behind one front door",
         "TableRemotes.limit": "bytes of remote endpoints in a slice's access filters, about 50,000 with one port each"},
     "Tunnels": {

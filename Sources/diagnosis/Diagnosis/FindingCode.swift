@@ -318,7 +318,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
 
   // Kubernetes.
   /// The peer cannot reach its API server. Traffic continues, but changes do not apply, which [can cost
-  /// requests](docs/internals/endpoints.md#stale-endpoints).
+  /// requests](docs/reference/known-issues.md#stale-endpoints).
   /// Check the API server, and NetworkPolicies in the peer's namespace.
   case apiServerUnreachable = "APIServerUnreachable"
   /// The peer's watch of one resource type has failed for 15 s. The peer misses changes of that type, and reports no change
@@ -333,7 +333,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   case objectIgnored = "ObjectIgnored"
   /// The clients of a Service still get addresses that are withdrawn or dead, while their cluster may have no peer that
   /// follows the change.
-  /// [A cluster that lags](docs/internals/endpoints.md#stale-endpoints) says which of those requests fail. Fix the cluster's
+  /// [Stale endpoints](docs/reference/known-issues.md#stale-endpoints) says which of those requests fail. Fix the cluster's
   /// other findings.
   ///
   /// The command looks for this and the next finding in up to eight clusters with `PeerUnreachable`, `APIServerUnreachable`
@@ -345,7 +345,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   /// It judges remote addresses only in the asked peer's slices, and not with overlay `none` or without node agents.
   case endpointsStale = "EndpointsStale"
   /// A Service has a Pod again, but neither a peer nor the standby has taken back its [remote
-  /// endpoints](docs/internals/endpoints.md#the-reserve).
+  /// endpoints](docs/reference/kubernetes.md#remote-endpoints).
   /// Clients outside of the slice fail when they get one of those. Delete the EndpointSlices with the printed command.
   /// The Service then has only its own Pods until a peer returns.
   case failbackStalled = "FailbackStalled"

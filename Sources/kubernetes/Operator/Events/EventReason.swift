@@ -22,11 +22,11 @@ enum EventReason: String, Sendable {
   /// *Warning.* The Service asks for other clusters' endpoints and does not get them all. The note gives the reason.
   case notSpanning = "NotSpanning"
   /// *Warning.* It has a load balancer, node ports or external IPs, and only other clusters serve it, which their clients
-  /// [cannot reach](docs/internals/endpoints.md#load-balancers).
+  /// [cannot reach](docs/reference/kubernetes.md#nodeport-and-loadbalancer-services).
   case outsideClientsUnserved = "OutsideClientsUnserved"
   /// *Warning.* Clients outside of the slice can be given endpoints that they cannot reach: [by its load
-  /// balancer](docs/internals/endpoints.md#load-balancers) after the last Pod, or [by
-  /// kube-proxy](docs/internals/endpoints.md#meshes-and-ingress-controllers) with `starling.dev/span`.
+  /// balancer](docs/reference/kubernetes.md#nodeport-and-loadbalancer-services) after the last Pod, or [by
+  /// kube-proxy](docs/reference/kubernetes.md#meshes-and-ingress-controllers) with `starling.dev/span`.
   case outsideClientsAtRisk = "OutsideClientsAtRisk"
   /// *Warning.* Its own Pods keep clients that the traffic policy or a drain [would
   /// move](docs/reference/known-issues.md#routing). The note gives the reason, and a name that follows the policy.
@@ -86,7 +86,7 @@ enum EventReason: String, Sendable {
   /// than gateways can do, or has `hostNetwork` Pods that they may not recognise. Normal for overlay `pod`. With node
   /// agents: the [access filters](docs/reference/security.md#access-rules) have no room for all endpoints of a cluster,
   /// or a limit of [probes, failover](docs/reference/limits.md#failover) or
-  /// [refusals](docs/internals/endpoints.md#without-a-front-door) is reached.
+  /// [refusals](docs/reference/known-issues.md#load-balancers-and-meshes) is reached.
   case dataPathLimited = "DataPathLimited"
   /// *Warning.* No Pod of the slice's namespaces has an address of its IP family.
   case ipFamilyNotSupported = "IPFamilyNotSupported"

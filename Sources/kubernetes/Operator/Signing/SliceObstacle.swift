@@ -11,7 +11,7 @@ struct SliceObstacle: Error, Hashable, Sendable {
     case outsideGrant = "OutsideGrant"
     /// *Stalled.* The grant for this name has expired.
     case grantExpired = "GrantExpired"
-    /// *Stalled.* `starling apply` would refuse it too, for example because its range overlaps another slice's.
+    /// *Stalled.* `starling apply` would refuse it too, for example because its CIDR overlaps another slice's.
     case changeRefused = "ChangeRefused"
     /// *Stalled.* [A later change](docs/reference/slices.md#which-change-wins) has taken effect.
     case drifted = "Drifted"
