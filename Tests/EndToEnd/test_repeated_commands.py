@@ -124,7 +124,7 @@ TABLE = [
     Row("slice create", STATES, GREEN, "delete slice green --force --yes", again=1,
         tests=here("test_slice_create_names_the_labels_that_an_interrupted_run_left_out")),
 
-    Row("invite", STEPS, "d"),
+    Row("invite", STEPS, "d --slice blue"),
     Row("rebalance", STEPS, "shop/web --yes", f"export {EXPORT}"),
     Row("replace", STEPS, "{j} --yes", WITH_J),
     Row("rollback", STEPS, "blue --yes", f"{BLUE}; apply -f {{longer}} --yes"),
