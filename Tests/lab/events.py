@@ -16,6 +16,8 @@ def _rows(name: str) -> str:
     (body,) = (
         found[2] for file in (ROOT / "Sources").rglob(f"{stem}.swift")
         for found in re.finditer(rf"(?ms)^( *)(?:\w+ )?enum {enum}: String\b(.*?)^\1}}", file.read_text()))
+    if len(re.findall(r"(?m)^ *case ", body)) != len(re.findall(r'(?m)^ *case \w+ = "\w+"$', body)):
+        raise ValueError(f"give each case of {name} a line of its own, with its raw value")
     text = ""
     for section, comment, reason in re.findall(r'// MARK: (.*)|((?: *///.*\n)*) *case \w+ = "(\w+)"', body):
         if section:

@@ -16,7 +16,9 @@ These are the sizes and times to plan with. A manifest or a file above a limit i
 limit that it reaches in `starling doctor`.
 
 Starling is [tested](performance.md) with 100 hosts as real processes, 10,000 peers in the simulator, and clusters of
-1,000 simulated nodes. A slice has room for its `maxClusters` members, which you choose when you create it.
+1,000 simulated nodes. A slice has room for its [`maxClusters`](slices.md#fields-of-spec) members: 16 by default, and at
+most 1,024. Choose it when you create the slice. Each member needs [an address](slices.md#when-addresses-run-low) for
+each node and each exported endpoint. Open connections are limited by the kernel's connection tracking.
 """
 # By section: a Swift file with its constant, and what that limits.
 SECTIONS = {

@@ -8,7 +8,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 PATH = ROOT / "docs/reference/metrics.md"
 MARK = r"(?s)<!-- metrics: (.*?) -->.*?<!-- end -->"
 # A name and its help text are the first arguments of a method of `MetricsRegistry`, or of a local function.
-DECLARATION = r'(registry\.)?(\w+)\(\s*"(starling_\w+)",\s*(?:help:\s*)?"([^"]+)"'
+DECLARATION = r'(registry\.)?(\w+)\(\s*"(starling_\w+)",\s*(?:help:\s*)?"([^"]+)"(?=\s*[,)])'
 
 
 @dataclasses.dataclass(frozen=True)
@@ -44,6 +44,8 @@ def declared() -> list[Metric]:
         if missed := set(re.findall(r'"(starling_[^" ]*)"', text)) - {metric.name for metric in found}:
             raise ValueError(f"{file.name}: write {sorted(missed)} in full, each followed by its help text")
         metrics += found
+    if len({metric.name for metric in metrics}) < len(metrics):
+        raise ValueError("a metric is declared twice")
     return sorted(metrics, key=lambda metric: metric.name)
 
 
