@@ -172,6 +172,9 @@ INTENDED: list[Difference] = [
     Difference("standalone/*/nft table inet starling-timeouts", r"\A", TIMEOUT_TABLE, "half-closed connections last"),
     Difference("standalone/*/nft table inet starling", r"(?s)\A.*@src-blue snat ip to (\S+).*", with_retry_rules,
                "a repeated SYN keeps its source port"),
+    *(Difference(f"kubernetes/*/{cluster}: NodeNetwork *", r"underlay: 10\.244\.(\d)\.200}",
+                 rf"node: 192.0.2.{tens}\1, \g<0>", "VXLAN can go to a gateway's node")
+      for cluster, tens in [("a", 1), ("b", 2)]),
 ]
 
 # The file of each stage, and the scenario's method that leads to it.
