@@ -28,6 +28,26 @@ import Testing
     #expect(try names.addresses().isEmpty)
   }
 
+  @Test func aRestartWithdrawsNothingBeforeGossipHasFoundTheOthers() throws {
+    var world = try World()
+    world.pass()
+    world.restart()
+    world.unknown = ["b", "c"]
+    #expect(try world.answers() == ["b", "c"])
+    var found = world
+    found.unknown = ["b"]
+    #expect(try found.answers() == ["c"])
+    world.advance(.seconds(6))
+    #expect(try world.answers() == [])
+  }
+
+  @Test mutating func aRestartKeepsNoClusterThatTheTunnelsHaveLost() throws {
+    world.restart()
+    world.unknown = ["b", "c"]
+    world.local.tunnels = TunnelStates(answering: ["blue": []])
+    #expect(try world.answers() == [])
+  }
+
   @Test mutating func aDrainedClusterIsNoOtherWay() throws {
     var admission = ClusterAdmission()
     admission.isDrained = true

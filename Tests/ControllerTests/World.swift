@@ -37,6 +37,8 @@ struct World {
   var standing = PeerSnapshot.Standing.confirmed
   var doubt: Doubt?
   var heard: Set<String> = ["a", "b", "c"]
+  /// Those of `heard` that a new process has not found yet.
+  var unknown: Set<String> = []
   /// The heard clusters whose peer is accused.
   var suspects: Set<String> = []
   /// The heard clusters that have reported the loss of their API server.
@@ -203,8 +205,10 @@ struct World {
     let members = (heard.sorted() + (hasSibling ? ["a"] : [])).enumerated().map { number, cluster in
       PeerSnapshot.Member(
         id: NodeID(words: (UInt64(number), 0, 0, 0)), cluster: cluster,
-        state: suspects.contains(cluster) ? .suspect : .alive,
-        isHeard: hearsSibling || number < heard.count, roundTrip: roundTrips[cluster],
+        state: unknown.contains(cluster)
+          ? .unknown : suspects.contains(cluster) ? .suspect : .alive,
+        isHeard: !unknown.contains(cluster) && (hearsSibling || number < heard.count),
+        roundTrip: roundTrips[cluster],
         hasAPIServer: !withoutAPIServer.contains(cluster))
     }
     return PeerSnapshot(

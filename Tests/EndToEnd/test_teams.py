@@ -52,7 +52,7 @@ def findings(cluster, code):
 def of_the_victim(cluster):
     names = [cluster.resolve(name)[1] for name in ("payments.slice.local", f"pay.{NAMESPACE}.svc.clusterset.local")]
     parts = cluster.kube.list("EndpointSlice", NAMESPACE, "multicluster.kubernetes.io/service-name=pay")
-    return names, [(part["metadata"]["uid"], part["endpoints"]) for part in parts]
+    return names, [(part["metadata"]["name"], part["metadata"]["uid"], part["endpoints"]) for part in parts]
 
 
 def assert_follows_changes(lab, name):

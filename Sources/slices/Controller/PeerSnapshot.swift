@@ -105,6 +105,11 @@ public struct PeerSnapshot: Sendable {
         members.lazy.filter { $0.state == .alive || $0.state == .degraded }.map(\.cluster))
   }
 
+  /// The clusters with a peer of which this process has learned nothing yet.
+  var unknownClusters: Set<String> {
+    Set(members.lazy.filter { $0.state == .unknown }.map(\.cluster))
+  }
+
   /// Returns true if this peer has a sibling in its cluster, hears only itself, and has its API server.
   func isAlone(in cluster: String) -> Bool {
     members.filter(\.isHeard).map(\.hasAPIServer) == [true]

@@ -56,9 +56,10 @@ struct ReachabilityTracker: Sendable {
         local: cluster, reachable: others.intersection(answering ?? heard),
         drained: view.drained.subtracting(drains.keys), stale: others.subtracting(heard))
       var ends = waiting[slice.name] ?? [:]
-      for other in before[slice.name]?.reachable ?? [] {
-        ends[other] = time.instant + Self.falteringTime
-      }
+      // After a restart, gossip needs a moment to find the clusters that the last process reached. They may also be
+      // dead, so until then they keep only the services that no other cluster has.
+      let reached = before[slice.name]?.reachable ?? (answering == nil ? peer.unknownClusters : [])
+      for other in reached { ends[other] = time.instant + Self.falteringTime }
       ends = ends.filter {
         others.contains($0.key) && !found.reachable.contains($0.key) && $0.value > time.instant
       }
