@@ -8,6 +8,7 @@ public enum CheckObjects {
   public static let pod = ObjectKey(namespace: namespace, name: "check")
   public static let container = "web"
   static let port = 8080
+  static let servicePort: UInt16 = 80
 
   static func service(of cluster: String) -> String { "check-" + String(cluster.prefix(57)) }
 
@@ -83,7 +84,12 @@ public enum CheckObjects {
           [
             "spec": [
               "selector": labels,
-              "ports": [["port": 80, "protocol": "TCP", "targetPort": .integer(Int64(port))]],
+              "ports": [
+                [
+                  "port": .integer(Int64(servicePort)), "protocol": "TCP",
+                  "targetPort": .integer(Int64(port)),
+                ]
+              ],
             ]
           ])),
       InstallObject(exports, KubernetesObject(exports, key)),

@@ -167,11 +167,31 @@ struct InstallCheck: Sendable {
           fix: "Starling itself is installed. Run the same command again to try once more.")
       }
     }
-    _ = try await all.concurrentMap { site in try await ask(from: site) }
+    let manifest = try await session.withPeer(at: member) { client in
+      try await session.manifest(of: slice, client)
+    }
+    _ = try await all.concurrentMap { site in
+      try await ask(targets(of: site.cluster, in: manifest), from: site)
+    }
   }
 
-  private func ask(from site: Site) async throws {
-    let names = all.map(\.cluster).filter { $0 != site.cluster }
+  /// Returns the clusters to which the slice allows a test request, and reports the others.
+  private func targets(of caller: String, in manifest: SliceManifest?) -> [String] {
+    var allowed: [String] = []
+    for name in all.map(\.cluster) where name != caller {
+      if let reason = manifest.flatMap({ CheckObjects.objection(from: caller, to: name, in: $0) }) {
+        progress.step(
+          "\(caller) → \(name): skipped the test request: \(reason); starling verify tests the tunnels"
+        )
+      } else {
+        allowed.append(name)
+      }
+    }
+    return allowed
+  }
+
+  private func ask(_ names: [String], from site: Site) async throws {
+    guard !names.isEmpty else { return }
     let addresses = try await site.client.resolvesSlices() ? [:] : imports(of: names, at: site)
     do {
       let done = try await site.client.pods.run(

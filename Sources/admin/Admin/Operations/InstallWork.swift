@@ -4,7 +4,7 @@ internal import Identity
 package import Kubernetes
 internal import Planning
 package import Replication
-internal import Slices
+package import Slices
 
 /// A peer that `starling install` admits.
 package struct NewPeer: Sendable {
@@ -198,6 +198,12 @@ extension AdminSession {
       after: state.snapshot)
     return try await Delivery(self, wait: wait, showsProgress: false)
       .send(changesets, outbox: state.outbox, to: client, plan: plan)
+  }
+
+  /// Returns `nil` if the slice does not exist, or if this release cannot read it.
+  package func manifest(of slice: String, _ client: PeerClient) async throws -> SliceManifest? {
+    let table = try await signingState(client).snapshot.table
+    return try? SliceManifest(named: slice, in: table)
   }
 
   static func plan(
