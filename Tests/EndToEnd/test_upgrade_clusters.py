@@ -5,6 +5,7 @@ Each release uses its default tag, in one registry.
 """
 
 import contextlib
+import datetime
 import json
 import os
 import pathlib
@@ -43,6 +44,17 @@ def filter_and_divert(old, contexts):
     subprocess.run([old / "starling", "apply", "-f", "-", "--yes", "--wait"],
                    input=json.dumps(manifest), text=True, check=True)
     return f"both.{NAMESPACE}.svc.cluster.local."
+
+
+def is_delayed_by_a_goodbye(cluster):
+    """Returns a predicate for requests that were answered, but sent a packet as one of the cluster's gateways stopped.
+
+    A gateway before 0.3.0 closes its sessions as it says goodbye, after a preStop hook of 3 s, and drops the packets
+    that are on their way to it. The time of an Event is rounded down to a second."""
+    events = json.loads(cluster.kubectl("-n", HOME, "get", "events", "--field-selector=reason=Killing", "-o", "json"))
+    stops = [datetime.datetime.fromisoformat(event["firstTimestamp"]).timestamp() for event in events["items"]
+             if event["involvedObject"]["name"].startswith("starling-gateway-")]
+    return lambda _, request: not request.error and any(2.5 < request.began - stop < 4.5 for stop in stops)
 
 
 @pytest.mark.parametrize("old", OLD or [None], ids=lambda folder: folder and folder.name)
@@ -104,7 +116,7 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
         with installed.Load(bare, f"to {runs}", *diverted) if older_peers == 2 else contextlib.nullcontext() as load:
             assert installed.starling("upgrade", "--context", bare[0], *step) == 0
         if load:
-            load.assert_no_loss()
+            load.assert_no_loss(*[is_delayed_by_a_goodbye(eu)] if is_early and not step else [])
             facts = older_facts if step else {"Shared"}
             eventually(lambda facts=facts: shared_facts() == facts, 60, "the node diverts", 1)
         assert edits.read(bare[0], has_names) == edited
@@ -118,7 +130,9 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
             assert objects() == before | {"secret/starling-signer"}
     eventually(lambda: not has_plugin(), 60, "the plugin is gone, since no slice has overlay pod", 1)
     # Scripts of release 0.2.0 upgrade by a second install.
-    assert f"{bare[1]}: runs " in advice.starling("install", *both, "--registry", registry)
+    again = advice.starling("install", *both, "--registry", registry)
+    assert f"{bare[1]}: runs " in again
+    assert ("eu → us: skipped the test request: no access rule allows it" in again) == bool(diverted)
     installed.deploy(bare)
     advice.starling("slice", "grow", "default", "us", "--yes", "--wait")
     if is_early:
