@@ -133,6 +133,9 @@ def test_an_older_install_is_upgraded_and_rolled_back(start_lab, old):
     again = advice.starling("install", *both, "--registry", registry)
     assert f"{bare[1]}: runs " in again
     assert ("eu → us: skipped the test request: no access rule allows it" in again) == bool(diverted)
+    if diverted:
+        assert "no access rule allows it" in advice.starling("verify", *both, status=7)
+        advice.starling("verify", *both, "-n", NAMESPACE)
     installed.deploy(bare)
     advice.starling("slice", "grow", "default", "us", "--yes", "--wait")
     if is_early:

@@ -27,10 +27,14 @@ struct TestBed: Sendable {
       "\(member.name).\(member.namespace).svc.clusterset.local:\(ProbePods.port)"
     }
     var address: PeerAddress { .kubernetes(context: pods.client.context) }
+    var end: TestRequest.End {
+      (cluster, ServiceName(namespace: member.namespace, name: member.name))
+    }
   }
 
   private let session: AdminSession
   let slice: APISlice
+  private let settings: (slice: SliceManifest, view: ClustersetView)?
   private(set) var sites: [Site] = []
 
   /// Plans the objects, and creates none.
@@ -63,6 +67,8 @@ struct TestBed: Sendable {
         fix: "Name a namespace of the slice with --namespace; see `starling describe slice NAME`.")
     }
     slice = fitting
+    // Without them every request is sent.
+    settings = try? await session.settings(of: fitting.name, at: .kubernetes(context: contexts[0]))
     let run = "starling-probe-\(UInt16.random(in: 0...UInt16.max))"
     var space = KubernetesObject(.namespaces, ObjectKey(name: run))
     space.json["metadata"]?["labels"] = .texts([ObjectNames.slice: fitting.name])
@@ -80,6 +86,18 @@ struct TestBed: Sendable {
 
   var pairs: [(from: Site, to: Site)] {
     sites.flatMap { from in sites.filter { $0.cluster != from.cluster }.map { (from, $0) } }
+  }
+
+  /// Returns the results of a request between two sites. One that the slice forbids is skipped.
+  func echo(_ from: Site, _ to: Site) async throws -> [ProbeResult] {
+    let ports = [TransportProtocol.tcp, .udp].map {
+      ServicePort(port: UInt16(ProbePods.port), transport: $0)
+    }
+    let request = TestRequest(from: from.end, to: to.end, ports: ports)
+    if let reason = settings.flatMap(request.objection) {
+      return [ProbeResult("tcp", .skipped, "the slice forbids the test request: \(reason)")]
+    }
+    return try await from.pods.probe(in: from.member, ["echo", to.target])
   }
 
   /// Starts the Pods for the time of `body`. It removes them after an error or Ctrl-C too.

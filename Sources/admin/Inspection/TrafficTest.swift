@@ -40,7 +40,7 @@ package struct TrafficTest: Sendable {
     return try show(
       try await bed.run {
         try await bed.pairs.concurrentMap { from, to -> [ProbeResult] in
-          var out = try await from.pods.probe(in: from.member, ["echo", to.target])
+          var out = try await bed.echo(from, to)
           // A path that is broken would pass every test for refusal.
           if out.allSatisfy({ $0.outcome == .passed }) {
             out += try await policies(from, to, bed.slice)
@@ -88,9 +88,7 @@ package struct TrafficTest: Sendable {
         var out: [ProbeResult] = []
         // One pair at a time: they share gateways.
         for (from, to) in bed.pairs {
-          let failures = try await from.pods.probe(in: from.member, ["echo", to.target]).filter {
-            $0.outcome == .failed
-          }
+          let failures = try await bed.echo(from, to).filter { $0.outcome != .passed }
           out += failures.map { $0.between(from.cluster, to.cluster) }
           guard failures.isEmpty else { continue }
           out.append(

@@ -1,5 +1,6 @@
 public import Base
 public import Kubernetes
+internal import Slices
 
 /// The objects that prove that clusters reach each other: in each a Pod that answers with its cluster's name, exported,
 /// and that asks the others. All of it goes with its namespace.
@@ -15,6 +16,14 @@ public enum CheckObjects {
   /// Returns the DNS name by which Pods of other clusters find a cluster's check service.
   public static func name(of cluster: String) -> String {
     "\(service(of: cluster)).\(namespace).svc.clusterset.local"
+  }
+
+  public static func request(from caller: String, to exporter: String) -> TestRequest {
+    func end(_ cluster: String) -> TestRequest.End {
+      (cluster, ServiceName(namespace: namespace, name: service(of: cluster)))
+    }
+    return TestRequest(
+      from: end(caller), to: end(exporter), ports: [ServicePort(port: servicePort)])
   }
 
   /// Returns the ClusterIP of a cluster's check service, once it is among the ServiceImports of the namespace.

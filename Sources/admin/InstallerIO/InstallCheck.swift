@@ -167,21 +167,21 @@ struct InstallCheck: Sendable {
           fix: "Starling itself is installed. Run the same command again to try once more.")
       }
     }
-    let manifest = try await session.withPeer(at: member) { client in
-      try await session.manifest(of: slice, client)
-    }
+    let settings = try await session.settings(of: slice, at: member)
     _ = try await all.concurrentMap { site in
-      try await ask(targets(of: site.cluster, in: manifest), from: site)
+      try await ask(targets(of: site.cluster, under: settings), from: site)
     }
   }
 
   /// Returns the clusters to which the slice allows a test request, and reports the others.
-  private func targets(of caller: String, in manifest: SliceManifest?) -> [String] {
+  private func targets(of caller: String, under settings: (SliceManifest, ClustersetView)?)
+    -> [String]
+  {
     var allowed: [String] = []
     for name in all.map(\.cluster) where name != caller {
-      if let reason = manifest.flatMap({ CheckObjects.objection(from: caller, to: name, in: $0) }) {
+      if let reason = settings.flatMap(CheckObjects.request(from: caller, to: name).objection) {
         progress.step(
-          "\(caller) → \(name): skipped the test request: \(reason); starling verify tests the tunnels"
+          "\(caller) → \(name): skipped the test request: \(reason)"
         )
       } else {
         allowed.append(name)

@@ -201,9 +201,13 @@ extension AdminSession {
   }
 
   /// Returns `nil` if the slice does not exist, or if this release cannot read it.
-  package func manifest(of slice: String, _ client: PeerClient) async throws -> SliceManifest? {
-    let table = try await signingState(client).snapshot.table
-    return try? SliceManifest(named: slice, in: table)
+  package func settings(of slice: String, at address: PeerAddress) async throws -> (
+    slice: SliceManifest, view: ClustersetView
+  )? {
+    let table = try await withPeer(at: address) { client in
+      RegisterSnapshot(try await client.get("/v1/registers", as: APIRegisters.self)).table
+    }
+    return (try? SliceManifest(named: slice, in: table)).map { ($0, ClustersetView(table)) }
   }
 
   static func plan(

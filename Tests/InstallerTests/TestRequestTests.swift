@@ -1,10 +1,13 @@
 import Base
 import Installer
+import Replication
 import Slices
 import Testing
 
-@Suite struct CheckPolicyTests {
-  private static func objection(_ spec: [String: Value], us: Value = "*") throws -> String? {
+@Suite struct TestRequestTests {
+  private static func objection(
+    _ spec: [String: Value], us: Value = "*", admissions: [String: ClusterAdmission] = [:]
+  ) throws -> String? {
     let members: Value = [
       ["cluster": "eu", "namespaces": ["*"]], ["cluster": "us", "namespaces": [us]],
       ["cluster": "other", "namespaces": ["shop"]],
@@ -14,7 +17,34 @@ import Testing
       "apiVersion": "starling.dev/v1alpha1", "kind": "Slice", "metadata": ["name": "default"],
       "spec": .map(whole.sorted { $0.key < $1.key }.map { Value.Field($0.key, $0.value) }),
     ])
-    return CheckObjects.objection(from: "eu", to: "us", in: slice)
+    var table = RegisterTable()
+    for (cluster, admission) in admissions {
+      table["cluster/\(cluster)", .clusterset] = Register(
+        value: admission.value, time: HybridTime(milliseconds: 1))
+    }
+    return CheckObjects.request(from: "eu", to: "us").objection(
+      of: slice, in: ClustersetView(table))
+  }
+
+  @Test func aDrainedClusterCallsAndIsNotCalled() throws {
+    var drained = ClusterAdmission()
+    drained.isDrained = true
+    #expect(try Self.objection([:], admissions: ["us": drained]) == "us is drained")
+    #expect(try Self.objection([:], admissions: ["eu": drained]) == nil)
+  }
+
+  @Test(arguments: ["us", "other"]) func aCustomTopologyNeedsTheLink(linked: String) throws {
+    let topology: Value = ["mode": "Custom", "links": [[.string(linked), "eu"]]]
+    #expect(try (Self.objection(["topology": topology]) == nil) == (linked == "us"))
+  }
+
+  @Test(arguments: ["west", "east"]) func aRegionHasToIncludeTheExporter(region: String) throws {
+    var (eu, us) = (ClusterAdmission(), ClusterAdmission())
+    (eu.labels, us.labels) = (["region": "west"], ["region": region])
+    let policy: Value = ["services": ["*"], "order": ["local", "region"]]
+    let found = try Self.objection(
+      ["traffic": ["policies": [policy]]], admissions: ["eu": eu, "us": us])
+    #expect(found == (region == "west" ? nil : "the traffic policy leaves out us"))
   }
 
   @Test func bothClustersNeedTheNamespace() throws {
