@@ -135,7 +135,11 @@ def test_an_old_site_works_beside_resets_and_refuses_a_primary(hosts, old):
     with programs(old):
         hosts.cli("init", "--name", "mixed", "--out", hosts.directory / "admin")
         kept = add_site(hosts, "kept")
-    fresh = add_site(hosts, "fresh", kept)
+        # A peer of 0.1.0 cannot admit a cluster with a token of a later release.
+        fresh = add_site(hosts, "fresh", kept)
+    fresh.kill(signal.SIGTERM)
+    fresh.start()
+    fresh.wait_joined(DEADLINE)
     apply(fresh)
     assert_all_reach_all(hosts)
     manifest = json.loads(fresh.cli("get", "slice", "blue", "-o", "json"))
