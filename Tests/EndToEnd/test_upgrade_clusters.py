@@ -47,14 +47,15 @@ def filter_and_divert(old, contexts):
 
 
 def is_delayed_by_a_goodbye(cluster):
-    """Returns a predicate for requests that were answered, but sent a packet as one of the cluster's gateways stopped.
+    """Returns a predicate for requests that were answered after one repeat, as one of the cluster's gateways stopped.
 
     A gateway before 0.3.0 closes its sessions as it says goodbye, after a preStop hook of 3 s, and drops the packets
     that are on their way to it. The time of an Event is rounded down to a second."""
     events = json.loads(cluster.kubectl("-n", HOME, "get", "events", "--field-selector=reason=Killing", "-o", "json"))
     stops = [datetime.datetime.fromisoformat(event["firstTimestamp"]).timestamp() for event in events["items"]
              if event["involvedObject"]["name"].startswith("starling-gateway-")]
-    return lambda _, request: not request.error and any(2.5 < request.began - stop < 4.5 for stop in stops)
+    return lambda _, request: (not request.error and request.repeats == 1
+                               and any(2.5 < request.began - stop < 4.5 for stop in stops))
 
 
 @pytest.mark.parametrize("old", OLD or [None], ids=lambda folder: folder and folder.name)
