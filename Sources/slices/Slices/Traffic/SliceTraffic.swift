@@ -34,19 +34,19 @@ public struct SliceTraffic: Hashable, Sendable {
   /// Adds a policy that names a service, and selects what is selected now.
   public mutating func name(_ service: ServiceName, dns: SliceDNS) {
     guard !names(service) else { return }
-    let patterns = ServicePattern.all(matching: service)
-    var policy =
-      policies.first { patterns.contains(where: $0.services.contains) }
-      ?? TrafficPolicy(dns.policy, affinity: nil)
+    var policy = policy(for: service, isHeadless: false) ?? TrafficPolicy(dns.policy, affinity: nil)
     policy.services = ["\(service)"]
     policies.insert(policy, at: 0)
   }
 
-  /// A headless name lists all endpoints (KEP-1645), so no wildcard narrows it.
   public func policy(for service: ServiceImport) -> TrafficPolicy? {
+    policy(for: service.service, isHeadless: service.type == .headless)
+  }
+
+  /// A headless name lists all endpoints (KEP-1645), so no wildcard narrows it.
+  public func policy(for service: ServiceName, isHeadless: Bool) -> TrafficPolicy? {
     guard !policies.isEmpty else { return nil }
-    let patterns = ServicePattern.all(matching: service.service).prefix(
-      service.type == .headless ? 1 : 3)
+    let patterns = ServicePattern.all(matching: service).prefix(isHeadless ? 1 : 3)
     return policies.first { patterns.contains(where: $0.services.contains) }
   }
 }
@@ -76,6 +76,18 @@ public struct TrafficPolicy: Hashable, Sendable {
     public var description: String {
       if case .cluster(let name) = self { return "cluster/\(name)" }
       return Self.words.first { $0.value == self }?.key ?? ""
+    }
+
+    /// Returns true if a cluster is in this place, for the clients in `reachability.local`.
+    public func contains(_ cluster: String, _ reachability: Reachability) -> Bool {
+      switch self {
+      case .local: cluster == reachability.local
+      case .zone: reachability.zone.contains(cluster)
+      case .region: reachability.region.contains(cluster)
+      case .remote, .nearest: cluster != reachability.local
+      case .rest: true
+      case .cluster(let name): cluster == name
+      }
     }
   }
 

@@ -116,7 +116,7 @@ struct Spillover {
       return [("weights", take { policy.weights[$0] ?? 0 > 0 }), ("reserve", take { _ in true })]
     }
     return policy.order.flatMap { place -> [Tier] in
-      let found = take { contains(place, $0) }
+      let found = take { place.contains($0, reachability) }
       guard place == .nearest else {
         return [(policy.order == [.rest] ? "all" : "\(place)", found)]
       }
@@ -124,17 +124,6 @@ struct Spillover {
       return found.sorted { times[$0.cluster] ?? .max < times[$1.cluster] ?? .max }.map {
         ("nearest", [$0])
       }
-    }
-  }
-
-  private func contains(_ place: TrafficPolicy.Place, _ cluster: String) -> Bool {
-    switch place {
-    case .local: cluster == reachability.local
-    case .zone: reachability.zone.contains(cluster)
-    case .region: reachability.region.contains(cluster)
-    case .remote, .nearest: cluster != reachability.local
-    case .rest: true
-    case .cluster(let name): cluster == name
     }
   }
 
