@@ -452,7 +452,7 @@ let package = Package(
         "NodeObjects", "Nodes", "Peer", "Planning", "Replication", "Rulesets", "Slices",
         "Standalone", "Tunnel",
       ]),
-    tests("Installer", ["Base", "Kubernetes", "Operator", "Replication", "Slices"]),
+    tests("Installer", ["Base", "Kubernetes", "Operator", "Planning", "Replication", "Slices"]),
     tests("InstallerIO", ["Base", "Installer", "Kubernetes"]),
     tests("Connections", ["Base", "Netlink", "Slices"]),
     tests(

@@ -1,13 +1,14 @@
 import Base
 import Installer
+import Planning
 import Replication
 import Slices
 import Testing
 
 @Suite struct TestRequestTests {
-  private static func objection(
+  private static func view(
     _ spec: [String: Value], us: Value = "*", admissions: [String: ClusterAdmission] = [:]
-  ) throws -> String? {
+  ) throws -> ClustersetView {
     let members: Value = [
       ["cluster": "eu", "namespaces": ["*"]], ["cluster": "us", "namespaces": [us]],
       ["cluster": "other", "namespaces": ["shop"]],
@@ -18,12 +19,40 @@ import Testing
       "spec": .map(whole.sorted { $0.key < $1.key }.map { Value.Field($0.key, $0.value) }),
     ])
     var table = RegisterTable()
-    for (cluster, admission) in admissions {
-      table["cluster/\(cluster)", .clusterset] = Register(
-        value: admission.value, time: HybridTime(milliseconds: 1))
+    let time = HybridTime(milliseconds: 1)
+    for cluster in ["eu", "us", "other"] {
+      let admission = admissions[cluster] ?? ClusterAdmission()
+      table["cluster/\(cluster)", .clusterset] = Register(value: admission.value, time: time)
     }
-    return CheckObjects.request(from: "eu", to: "us").objection(
-      of: slice, in: ClustersetView(table))
+    for write in try SlicePlan(applying: slice, to: table).writes {
+      table[write.path, write.scope] = write.value.map { Register(value: $0, time: time) }
+    }
+    return ClustersetView(table)
+  }
+
+  private static func objection(
+    _ spec: [String: Value], us: Value = "*", admissions: [String: ClusterAdmission] = [:],
+    at milliseconds: UInt64 = 0
+  ) throws -> String? {
+    try CheckObjects.request(from: "eu", to: "us").objection(
+      of: "default", in: view(spec, us: us, admissions: admissions), at: milliseconds)
+  }
+
+  @Test func aClusterAtItsLimitExportsNoTestService() throws {
+    var view = try Self.view(["exports": ["servicesPerCluster": 2]])
+    func objection(_ cluster: String) -> String? {
+      TestRequest.objection(toExporting: CheckObjects.end(in: cluster), into: "default", in: view)
+    }
+    // A run that was cut off has left the first one.
+    for service in [CheckObjects.end(in: "us").service, ServiceName(namespace: "shop", name: "a")] {
+      view.insert(ServiceExport(cluster: "us", service: service), into: "default")
+    }
+    #expect(objection("us") == nil)
+    view.insert(
+      ServiceExport(cluster: "us", service: ServiceName(namespace: "shop", name: "b")),
+      into: "default")
+    #expect(objection("us") == "us has reached exports.servicesPerCluster")
+    #expect(objection("eu") == nil)
   }
 
   @Test func aDrainedClusterCallsAndIsNotCalled() throws {
@@ -31,6 +60,13 @@ import Testing
     drained.isDrained = true
     #expect(try Self.objection([:], admissions: ["us": drained]) == "us is drained")
     #expect(try Self.objection([:], admissions: ["eu": drained]) == nil)
+  }
+
+  @Test func aClusterIsCalledUntilItsGradualDrainEnds() throws {
+    var draining = ClusterAdmission(isDrained: true)
+    draining.drainPeriod = 10_000..<70_000
+    #expect(try Self.objection([:], admissions: ["us": draining], at: 69_999) == nil)
+    #expect(try Self.objection([:], admissions: ["us": draining], at: 70_000) == "us is drained")
   }
 
   @Test(arguments: ["us", "other"]) func aCustomTopologyNeedsTheLink(linked: String) throws {
@@ -50,7 +86,11 @@ import Testing
   @Test func bothClustersNeedTheNamespace() throws {
     #expect(try Self.objection([:]) == nil)
     #expect(try Self.objection([:], us: "starling-check") == nil)
-    #expect(try Self.objection([:], us: "shop")?.hasSuffix("starling-check for us") == true)
+    #expect(try Self.objection([:], us: "shop")?.hasSuffix("starling-check of us") == true)
+    let reluctant = ClusterAdmission(consent: ["shop"])
+    #expect(
+      try Self.objection([:], admissions: ["eu": reluctant])?.hasSuffix("starling-check of eu")
+        == true)
   }
 
   @Test(arguments: [

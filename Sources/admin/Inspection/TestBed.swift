@@ -18,6 +18,8 @@ struct TestBed: Sendable {
     /// The exported Pod, and its Service.
     var member: ObjectKey
     var objects: [InstallObject] = []
+    /// The reason why the Service is not exported, if it is not.
+    var objection: String?
 
     /// A Pod that has opted out of the slice.
     var outsider: ObjectKey {
@@ -34,7 +36,7 @@ struct TestBed: Sendable {
 
   private let session: AdminSession
   let slice: APISlice
-  private let settings: (slice: SliceManifest, view: ClustersetView)?
+  private let view: ClustersetView
   private(set) var sites: [Site] = []
 
   /// Plans the objects, and creates none.
@@ -54,7 +56,11 @@ struct TestBed: Sendable {
     let slices = try await session.withPeer(at: .kubernetes(context: contexts[0])) {
       try await $0.get("/v1/slices", as: [APISlice].self)
     }
-    let fitting = slices.first { slice in
+    // A slice that names the namespace takes it from one that has all namespaces.
+    let naming = slices.filter {
+      $0.members.contains { $0.namespaces.contains { $0 == namespace } }
+    }
+    let fitting = (naming + slices).first { slice in
       let members = slice.members.filter {
         $0.namespaces.contains { $0 == namespace || $0 == SliceMember.everyNamespace }
       }
@@ -67,8 +73,8 @@ struct TestBed: Sendable {
         fix: "Name a namespace of the slice with --namespace; see `starling describe slice NAME`.")
     }
     slice = fitting
-    // Without them every request is sent.
-    settings = try? await session.settings(of: fitting.name, at: .kubernetes(context: contexts[0]))
+    // Without the view, every request is sent.
+    view = (try? await session.view(at: .kubernetes(context: contexts[0]))) ?? ClustersetView()
     let run = "starling-probe-\(UInt16.random(in: 0...UInt16.max))"
     var space = KubernetesObject(.namespaces, ObjectKey(name: run))
     space.json["metadata"]?["labels"] = .texts([ObjectNames.slice: fitting.name])
@@ -79,7 +85,8 @@ struct TestBed: Sendable {
         member: ObjectKey(namespace: namespace ?? run, name: "\(run)-\(index)"))
       if namespace == nil { site.objects = [InstallObject(.namespaces, space)] }
       site.objects += [pods.pod(site.member), pods.pod(site.outsider, isOptedOut: true)]
-      site.objects += try await pods.export(site.member)
+      site.objection = TestRequest.objection(toExporting: site.end, into: fitting.name, in: view)
+      if site.objection == nil { site.objects += try await pods.export(site.member) }
       sites.append(site)
     }
   }
@@ -94,7 +101,9 @@ struct TestBed: Sendable {
       ServicePort(port: UInt16(ProbePods.port), transport: $0)
     }
     let request = TestRequest(from: from.end, to: to.end, ports: ports)
-    if let reason = settings.flatMap(request.objection) {
+    if let reason = to.objection
+      ?? request.objection(of: slice.name, in: view, at: session.now.milliseconds)
+    {
       return [ProbeResult("tcp", .skipped, "the slice forbids the test request: \(reason)")]
     }
     return try await from.pods.probe(in: from.member, ["echo", to.target])

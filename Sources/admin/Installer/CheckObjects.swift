@@ -18,12 +18,13 @@ public enum CheckObjects {
     "\(service(of: cluster)).\(namespace).svc.clusterset.local"
   }
 
+  public static func end(in cluster: String) -> TestRequest.End {
+    (cluster, ServiceName(namespace: namespace, name: service(of: cluster)))
+  }
+
   public static func request(from caller: String, to exporter: String) -> TestRequest {
-    func end(_ cluster: String) -> TestRequest.End {
-      (cluster, ServiceName(namespace: namespace, name: service(of: cluster)))
-    }
-    return TestRequest(
-      from: end(caller), to: end(exporter), ports: [ServicePort(port: servicePort)])
+    TestRequest(
+      from: end(in: caller), to: end(in: exporter), ports: [ServicePort(port: servicePort)])
   }
 
   /// Returns the ClusterIP of a cluster's check service, once it is among the ServiceImports of the namespace.
@@ -42,9 +43,9 @@ public enum CheckObjects {
   ///
   /// - Parameters:
   ///   - image: has busybox.
-  ///   - exports: the type as it is served.
+  ///   - exports: the type as it is served; `nil` leaves the Service without an export.
   public static func objects(
-    cluster: String, image: String, exports: ResourceType
+    cluster: String, image: String, exports: ResourceType?
   ) -> [InstallObject] {
     let labels: JSON = .texts(["app.kubernetes.io/name": "starling-check"])
     let key = ObjectKey(namespace: namespace, name: service(of: cluster))
@@ -101,9 +102,9 @@ public enum CheckObjects {
               ],
             ]
           ])),
-      InstallObject(exports, KubernetesObject(exports, key)),
+      exports.map { InstallObject($0, KubernetesObject($0, key)) },
       InstallObject(.networkPolicies, policy),
-    ]
+    ].compactMap { $0 }
   }
 
   /// Asks every other cluster until all have answered with their names; prints one line for each.

@@ -15,16 +15,32 @@ public struct TestRequest: Sendable {
     self.ports = ports
   }
 
-  /// Returns the setting that forbids the request, or `nil` if it has to pass.
-  public func objection(of slice: SliceManifest, in view: ClustersetView) -> String? {
-    let (from, to) = (caller.cluster, exporter.cluster)
-    for (cluster, service) in [caller, exporter] {
-      let listed = slice.members.first { $0.cluster == cluster }?.namespaces ?? []
-      if Set(listed).isDisjoint(with: [service.namespace, SliceMember.everyNamespace]) {
-        return "the slice does not list the namespace \(service.namespace) for \(cluster)"
-      }
+  /// Returns the reason not to export a test Service, or `nil`. Namespaces share a cluster's limit of exports, so at the
+  /// limit the test Service would displace an export of the largest one.
+  ///
+  /// - Parameter view: from a member of the slice. Other peers do not store its exports.
+  public static func objection(toExporting end: End, into slice: String, in view: ClustersetView)
+    -> String?
+  {
+    guard let slice = view.slices[slice] else { return nil }
+    let others = slice.services.count {
+      $0.service != end.service && $0.export(of: end.cluster) != nil
     }
-    if slice.network.overlay != SliceOverlay.none, case .custom(let links) = slice.network.topology,
+    return others < slice.exportRules.servicesPerCluster
+      ? nil : "\(end.cluster) has reached exports.servicesPerCluster"
+  }
+
+  /// Returns the setting that forbids the request at a time in milliseconds since 1970, or `nil` if it has to pass.
+  public func objection(of slice: String, in view: ClustersetView, at milliseconds: UInt64)
+    -> String?
+  {
+    guard let slice = view.slices[slice], let network = slice.network else { return nil }
+    let (from, to) = (caller.cluster, exporter.cluster)
+    for (cluster, service) in [caller, exporter]
+    where slice.member(cluster)?.includes(namespace: service.namespace) == false {
+      return "the slice does not include the namespace \(service.namespace) of \(cluster)"
+    }
+    if network.overlay != SliceOverlay.none, case .custom(let links) = network.topology,
       !links.contains(ClusterPair(from, to))
     {
       return "the topology has no link between \(from) and \(to)"
@@ -35,7 +51,10 @@ public struct TestRequest: Sendable {
     if slice.access.mode == .enforce, !isAllowed(by: slice.access) {
       return "no access rule allows it"
     }
-    if view.drained.contains(to) { return "\(to) is drained" }
+    // A cluster offers its last endpoint until a gradual drain ends.
+    if view.drained.contains(to), view.clusters[to]?.admission.drainStep(at: milliseconds) == nil {
+      return "\(to) is drained"
+    }
     return isSelected(by: slice.traffic, in: view) ? nil : "the traffic policy leaves out \(to)"
   }
 
@@ -51,18 +70,11 @@ public struct TestRequest: Sendable {
   }
 
   private func isSelected(by traffic: SliceTraffic, in view: ClustersetView) -> Bool {
-    let patterns = ServicePattern.all(matching: exporter.service)
-    let policy = traffic.policies.first { patterns.contains(where: $0.services.contains) }
-    guard let policy, policy.weights.isEmpty else { return true }
-    let near = view.neighbourhood(of: caller.cluster)
-    return policy.order.contains { place in
-      switch place {
-      case .local: false
-      case .zone: near.zone.contains(exporter.cluster)
-      case .region: near.region.contains(exporter.cluster)
-      case .remote, .nearest, .rest: true
-      case .cluster(let name): name == exporter.cluster
-      }
-    }
+    guard let policy = traffic.policy(for: exporter.service, isHeadless: false),
+      policy.weights.isEmpty
+    else { return true }
+    var reachability = Reachability(local: caller.cluster)
+    (reachability.zone, reachability.region) = view.neighbourhood(of: caller.cluster)
+    return policy.order.contains { $0.contains(exporter.cluster, reachability) }
   }
 }

@@ -60,11 +60,11 @@ struct InstallCheck: Sendable {
       return
     }
     do {
-      async let started: Void = start()
+      async let started = all.concurrentMap { try await start(at: $0) }
       try await makeSlice()
-      try await started
+      let exporters = try await started
       try await waitForNodes()
-      try await ask()
+      try await ask(exporters)
     } catch {
       await clean()
       throw error
@@ -112,29 +112,37 @@ struct InstallCheck: Sendable {
 
   // MARK: - The requests
 
-  private func start() async throws {
-    _ = try await all.concurrentMap { site in
-      let client = site.client
-      let space = CheckObjects.space(slice: slice)
-      // That of a run that was cut off.
-      let gone = try await client.wait(.seconds(60)) { () async throws -> Bool? in
-        try await client.get(.namespaces, space.id.key)?.isTerminating == true ? nil : true
-      }
-      guard gone == true else {
-        throw AdminError(
-          .timedOut,
-          "\(client.context): the namespace \(CheckObjects.namespace) is still being deleted",
-          fix:
-            "kubectl --context \(client.context.shellWord) get namespace \(CheckObjects.namespace) -o yaml says why."
-        )
-      }
-      try await client.apply(space)
-      let objects = CheckObjects.objects(
-        cluster: site.cluster, image: try await image(at: client),
-        exports: try await client.exports())
-      // The namespace's ServiceAccount comes a moment after it.
-      try await client.applyPods(objects)
+  private struct Exporter: Sendable {
+    let cluster: String
+    /// The reason why the cluster does not export its test Service, if it does not.
+    let objection: String?
+  }
+
+  private func start(at site: Site) async throws -> Exporter {
+    let client = site.client
+    let space = CheckObjects.space(slice: slice)
+    // That of a run that was cut off.
+    let gone = try await client.wait(.seconds(60)) { () async throws -> Bool? in
+      try await client.get(.namespaces, space.id.key)?.isTerminating == true ? nil : true
     }
+    guard gone == true else {
+      throw AdminError(
+        .timedOut,
+        "\(client.context): the namespace \(CheckObjects.namespace) is still being deleted",
+        fix:
+          "kubectl --context \(client.context.shellWord) get namespace \(CheckObjects.namespace) -o yaml says why."
+      )
+    }
+    let objection = (try? await session.view(at: site.address)).flatMap {
+      TestRequest.objection(toExporting: CheckObjects.end(in: site.cluster), into: slice, in: $0)
+    }
+    try await client.apply(space)
+    let objects = CheckObjects.objects(
+      cluster: site.cluster, image: try await image(at: client),
+      exports: objection == nil ? try await client.exports() : nil)
+    // The namespace's ServiceAccount comes a moment after it.
+    try await client.applyPods(objects)
+    return Exporter(cluster: site.cluster, objection: objection)
   }
 
   /// The image of node agents, which gateways run too.
@@ -151,7 +159,7 @@ struct InstallCheck: Sendable {
     return image
   }
 
-  private func ask() async throws {
+  private func ask(_ exporters: [Exporter]) async throws {
     _ = try await all.concurrentMap { site in
       let client = site.client
       let isReady = try await client.wait(Self.requestLimit) { () async throws -> Bool? in
@@ -167,24 +175,26 @@ struct InstallCheck: Sendable {
           fix: "Starling itself is installed. Run the same command again to try once more.")
       }
     }
-    let settings = try await session.settings(of: slice, at: member)
+    // Without the view, every request is sent.
+    let view = (try? await session.view(at: member)) ?? ClustersetView()
     _ = try await all.concurrentMap { site in
-      try await ask(targets(of: site.cluster, under: settings), from: site)
+      try await ask(targets(of: site.cluster, among: exporters, in: view), from: site)
     }
   }
 
   /// Returns the clusters to which the slice allows a test request, and reports the others.
-  private func targets(of caller: String, under settings: (SliceManifest, ClustersetView)?)
+  private func targets(of caller: String, among exporters: [Exporter], in view: ClustersetView)
     -> [String]
   {
     var allowed: [String] = []
-    for name in all.map(\.cluster) where name != caller {
-      if let reason = settings.flatMap(CheckObjects.request(from: caller, to: name).objection) {
-        progress.step(
-          "\(caller) → \(name): skipped the test request: \(reason)"
-        )
+    for exporter in exporters where exporter.cluster != caller {
+      let request = CheckObjects.request(from: caller, to: exporter.cluster)
+      if let reason = exporter.objection
+        ?? request.objection(of: slice, in: view, at: session.now.milliseconds)
+      {
+        progress.step("\(caller) → \(exporter.cluster): skipped the test request: \(reason)")
       } else {
-        allowed.append(name)
+        allowed.append(exporter.cluster)
       }
     }
     return allowed

@@ -200,14 +200,12 @@ extension AdminSession {
       .send(changesets, outbox: state.outbox, to: client, plan: plan)
   }
 
-  /// Returns `nil` if the slice does not exist, or if this release cannot read it.
-  package func settings(of slice: String, at address: PeerAddress) async throws -> (
-    slice: SliceManifest, view: ClustersetView
-  )? {
-    let table = try await withPeer(at: address) { client in
-      RegisterSnapshot(try await client.get("/v1/registers", as: APIRegisters.self)).table
+  /// Returns the state as a peer has it.
+  package func view(at address: PeerAddress) async throws -> ClustersetView {
+    try await withPeer(at: address) { client in
+      ClustersetView(
+        RegisterSnapshot(try await client.get("/v1/registers", as: APIRegisters.self)).table)
     }
-    return (try? SliceManifest(named: slice, in: table)).map { ($0, ClustersetView(table)) }
   }
 
   static func plan(

@@ -10,8 +10,8 @@ struct Install: AsyncParsableCommand {
     abstract: "Install Starling in Kubernetes clusters, and connect them.",
     discussion: """
       Checks all clusters, applies Starling's objects, and detects addresses and DNS. It creates a ClusterSet, \
-      or joins the one in your context file, and sends a test request between all clusters. A cluster gets two \
-      peers if two of its nodes can run one. After a failure, or after a cluster has grown, run the same command \
+      or joins the one in your context file, and sends a test request between all clusters where the slice allows it. \
+      A cluster gets two peers if two of its nodes can run one. After a failure, or after a cluster has grown, run the same command \
       again. It keeps the choices of an earlier install that no flag changes, and your edits of its objects. It \
       upgrades a cluster that runs an earlier release.
 
