@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from lab import databases, guides, installed
+from lab import advice, databases, guides, installed
 from lab.clusters import eventually
 from lab.databases import ETCD, POSTGRESQL, REDIS, WAIT_SECONDS
 from lab.workloads import GATEWAYS, Workloads
@@ -89,7 +89,10 @@ def survives_restarts(database, lab, pair):
 
 @pytest.mark.parametrize(("database", "overlay"), [(ETCD, "service"), (REDIS, "service"), (POSTGRESQL, "service"),
                                                    (ETCD, "pod")], ids=lambda one: getattr(one, "name", one))
-def test_the_guide_keeps_every_acknowledged_write(lab, pair, tmp_path, database, overlay):
+def test_the_guide_keeps_every_acknowledged_write(lab, pair, tmp_path, database, overlay, request):
+    if overlay == "pod":
+        # That slice would keep the namespace from the slice of the next test.
+        request.addfinalizer(lambda: advice.starling("delete", "slice/pods", "--force", "--yes", "--wait"))
     environment = dict(
         os.environ, EU=pair[0], US=pair[1], REGISTRY=os.environ["STARLING_TEST_REGISTRY"],
         SLICE=slice_with_overlay_pod(pair, tmp_path) if overlay == "pod" else "default")
