@@ -144,6 +144,8 @@ def test_a_reused_address_has_neither_the_rights_nor_the_traffic_of_its_last_pod
             node.run("sh", "-c", f"printf {network}.{int(last) - 1} > {leases}/last_reserved_ip.0")
         site.start_clients(delivery.pod(
             name, "python3", "-c", delivery.SERVER, name, labels={"among-9": "true"}, nodeName=node.name))
+        if address:
+            site.kubectl("exec", name, "--", "python3", "-c", delivery.ANNOUNCER, address)
         return site.kubectl("get", "pod", name, "-o", "jsonpath={.status.podIP}")
 
     def calls(site, name):

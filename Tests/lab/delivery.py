@@ -45,6 +45,14 @@ for step in threading.Thread.start, threading.Thread.join:
         step(thread)
 print({{name: dict(seen) for name, seen in found.items()}}, flush=True)"""
 
+# A gratuitous ARP request (RFC 5227 section 2.3), which the lab's bridge plugin does not send. Linux ignores any other
+# request within `locktime` of an entry's last change (arp(7)), so a neighbour can keep an old MAC address for 8 s.
+ANNOUNCER = """import socket, struct, sys
+link, address = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM), socket.inet_aton(sys.argv[1])
+link.bind(("eth0", 0))
+request = struct.pack("!HHBBH6s4s6s4s", 1, 0x800, 6, 4, 1, link.getsockname()[4], address, b"", address)
+link.sendto(request, ("eth0", 0x806, 0, 0, bytes([255] * 6)))"""
+
 
 def pod(name: str, *command: str, labels: Mapping[str, str] | None = None, **spec: object) -> JSON:
     container = {"name": "main", "image": os.environ.get("STARLING_TEST_IMAGE", "python:3-slim"), "command": command,
