@@ -214,7 +214,9 @@ def test_the_policies_allow_what_webhooks_do(site):
 def test_a_cluster_that_refuses_privileged_pods_is_refused_until_it_exempts_the_namespace(site):
     """The last test, because the namespace stays."""
     def restrict(pod):
-        is_privileged = any(one.get("securityContext", {}).get("privileged") for one in pod["spec"]["containers"])
+        # Init containers count too, as in the Pod Security Standards ("Privileged Containers").
+        containers = pod["spec"]["containers"] + pod["spec"].get("initContainers", [])
+        is_privileged = any(one.get("securityContext", {}).get("privileged") for one in containers)
         if is_privileged and pod["metadata"]["namespace"] != HOME:
             raise Forbidden("no privileged containers")
     HOOKS.update(Pod=restrict)
