@@ -97,6 +97,23 @@ import Testing
     #expect(try count() == 0)
   }
 
+  /// Until the service has an address of its own. A client would keep a Pod's real address after a switch.
+  @Test(arguments: [false, true])
+  func aNameWithAPrimaryHasOnlyAddressesThatNodesCanClose(hasPrimary: Bool) throws {
+    var fixture = try Fixture()
+    let sql = ServiceName(namespace: "shop", name: "sql")
+    let pod = ServiceEndpoint(address: try #require(IPAddress("10.244.1.7")))
+    fixture.platform = { ($0.hasServiceAddresses, $0.localEndpoints) = (true, [sql: [pod]]) }
+    if hasPrimary { fixture.blue.primaries[sql] = PrimaryState(wanted: nil, candidates: ["a"]) }
+    for isPublished in [false, true] {
+      try fixture.export("sql", from: "a", ["10.11.0.9"], ready: isPublished)
+      let expected = !hasPrimary ? ["10.244.1.7"] : isPublished ? ["10.11.0.9"] : []
+      for zone in ["slice", "clusterset"] {
+        #expect(try fixture.texts("sql.shop.svc.\(zone).local") == expected)
+      }
+    }
+  }
+
   private static let services = ["web", "db", "a", "queue"]
 
   private static func addresses(_ rng: inout SeededGenerator) -> [IPAddress] {

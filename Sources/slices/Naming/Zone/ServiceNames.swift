@@ -71,7 +71,7 @@ struct ServiceNames: Sendable {
         service, in: view, reachability: sources.reachability)
       let selected = selection.clusters.compactMap { service.export(of: $0) }.map { export in
         var part = export
-        part.endpoints = selection.endpoints(of: export.cluster, among: export.endpoints)
+        part.endpoints = selection.endpoints(of: export.cluster, among: candidates(of: export))
         return part
       }
       let isShadowed = isShadowed
@@ -108,6 +108,15 @@ struct ServiceNames: Sendable {
       }
       let shared = service.ports.prefix(max(1, ports / forms.count))
       for (labels, kinds) in forms { add(record, targets, shared, at: labels, kinds) }
+    }
+
+    /// Returns the endpoints of an export that the service's name may have. Nodes can close the slice addresses of a former
+    /// primary, but not the real addresses of its Pods, which a client would keep in its cache and its connections.
+    private func candidates(of export: ServiceExport) -> [ServiceEndpoint] {
+      guard export.cluster == sources.reachability.local, service.type != .headless,
+        view.primaries[service.service] != nil
+      else { return export.endpoints }
+      return sources.ownEndpoints(of: signed, in: view) ?? export.endpoints
     }
 
     private static func forms(ofAlias alias: String) -> [([String], ZoneKinds)] {
