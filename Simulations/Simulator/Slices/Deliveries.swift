@@ -4,9 +4,10 @@ internal import Peer
 
 /// When the simulated network last delivered a message of each cluster to one process.
 struct Deliveries {
-  /// The silence after which a cluster may be demoted, and how long that may go on after it (docs/reference/routing.md). The
-  /// probation includes 1 s for the controller to notice that the silence has ended.
-  private static let (patience, probation) = (Duration.seconds(15), Duration.seconds(6))
+  /// The silence after which a cluster may be demoted, and how long that may go on after it (docs/reference/routing.md).
+  private static let (patience, probation) = (Duration.seconds(15), Duration.seconds(5) + notice)
+  /// How long a peer may take to notice that a silence has ended.
+  private static let notice: Duration = .seconds(1)
 
   private let machine: Int
   private let start: Instant
@@ -35,7 +36,10 @@ struct Deliveries {
       isAck
         || simulation.network.loss(machine, index) + simulation.network.loss(index, machine) == 0
     else { return }
-    if now - latest[sender, default: start] >= Self.patience { returns[sender] = now }
+    // A new process counts from its start, so it may notice a first message only after its deadline. A later silence
+    // counts from a suspicion, which leaves time for that.
+    let silence = latest[sender].map { now - $0 } ?? now - start + Self.notice
+    if silence >= Self.patience { returns[sender] = now }
     latest[sender] = now
   }
 
