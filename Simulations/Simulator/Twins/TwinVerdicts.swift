@@ -169,10 +169,13 @@ struct TwinVerdicts {
   }
 
   private var onMixedEndpoints: Verdict {
-    guard twins.mixesEndpoints, case .allowed = ifReported("OutsideClientsAtRisk") else {
-      return .violation
-    }
-    return .reported(.spanWithoutLabel)
+    // The warning comes with the first ready remote endpoint. If kube-proxy falls back to the reserve while no leader
+    // can write, only the earlier notice names the Service.
+    let isUnattended = outage([.peers, .apiServer]).map { $0 < lastDeparture } == true
+    let reasons = ["OutsideClientsAtRisk"] + (isUnattended ? ["RemoteEndpoints"] : [])
+    let events = cluster.server.events[twins.service.rawValue] ?? []
+    return twins.mixesEndpoints && !events.isDisjoint(with: reasons)
+      ? .reported(.spanWithoutLabel) : .violation
   }
 
   private func isOutOfStep(_ route: TwinRule.Route) -> Bool {
