@@ -1,7 +1,6 @@
 """A node places the connections to a ClusterIP before kube-proxy does, with real packets."""
 
 import collections
-import json
 import os
 import re
 import socket
@@ -110,7 +109,7 @@ class Diversions(Case):
         b.start()
 
         def is_found():
-            return json.loads((self.lab.directory / "a-node0.json.status").read_text()).get("kubeProxy")
+            return node_lab.status(self.lab, "a-node0").get("kubeProxy")
         self.reaches(client, family.at("b", 77), "remote")
         self.assertFalse(is_found())
         for rule in ("-N KUBE-SERVICES", "-A PREROUTING -j KUBE-SERVICES",
@@ -245,5 +244,5 @@ class Lifetime(Case):
             self.a.write()
             clusters.eventually(lambda is_allowed=is_allowed: self.fails(self.client, remote) != is_allowed, 30,
                                 "the filter has the new address", 0.1)
-        self.assertEqual(json.loads((self.lab.directory / "a-node0.json.status").read_text())["problem"], "")
+        self.assertEqual(node_lab.status(self.lab, "a-node0")["problem"], "")
         self.node.host.check([str(folder / "nft"), "--check", self.node.host.check([str(folder / "nft"), *TABLE[1:]])])

@@ -28,7 +28,7 @@ class Feed(wire.Worker):
 
 class Failover(Case):
     def status(self, name):
-        return json.loads((self.lab.directory / f"{name}.json.status").read_text())
+        return node_lab.status(self.lab, name)
 
     def proxy(self, node, address):
         """What kube-proxy does for the Service."""

@@ -1,7 +1,6 @@
 """Node agents count connections and end those of removed rules, with real packets."""
 
 import collections
-import json
 import socket
 
 import pytest
@@ -66,7 +65,7 @@ class NodeFlows(NodeCase):
                 "outbound": [{"addresses": [self.address], "permits": [{"rule": "web", "group": group}]}]}}
 
         def in_force():
-            return json.loads((self.lab.directory / "a-node0.json.status").read_text())["document"]
+            return node_lab.status(self.lab, "a-node0")["document"]
 
         def change(callers, ending):
             before = clusters.eventually(in_force, 30, "the first document")

@@ -37,7 +37,7 @@ class Case(NodeCase):
             eventually(lambda: wire.answers(self.client, self.address, 80, socket.SOCK_DGRAM), 30, "an answer", 0.1)
 
     def gateways(self, name):
-        return json.loads((self.lab.directory / f"a-{name}.json.status").read_text()).get("gateways")
+        return node_lab.status(self.lab, f"a-{name}").get("gateways")
 
 
 class Networks(Case):

@@ -42,7 +42,7 @@ class Case(test_nodes.NodeCase):
             self.reaches(self.client, family.at("b", 77), "b-web")
 
     def status(self):
-        return json.loads((self.lab.directory / "a-node0.json.status").read_text())
+        return node_lab.status(self.lab, "a-node0")
 
     def stop(self, process):
         process.kill()

@@ -1,7 +1,6 @@
 """A session keeps its endpoint while other endpoints, shares and the agent change, with real packets."""
 
 import contextlib
-import json
 import socket
 import sys
 import time
@@ -58,7 +57,7 @@ class Sessions:
         """Makes a change, and returns when that agent has its new document in force."""
         def digest():
             with contextlib.suppress(FileNotFoundError):
-                status = json.loads((self.lab.directory / f"a-{name}.json.status").read_text())
+                status = node_lab.status(self.lab, f"a-{name}")
                 self.assertEqual(status["problem"], "")
                 return status["document"]
         before = clusters.eventually(digest, 60, "the agent reports")

@@ -246,6 +246,12 @@ class NodeHost:
         return made
 
 
+def status(lab, name):
+    """Returns the status of an agent, such as `a-node0`. It writes the first one after its rules have begun to work."""
+    path = lab.directory / f"{name}.json.status"
+    return clusters.eventually(lambda: json.loads(path.read_text()), 30, f"the status of {name}")
+
+
 def start_tunnels(lab, sides, **extra):
     """One gateway process for each gateway namespace, all to all."""
     folder = lab.directory / "tunnels"
