@@ -76,10 +76,13 @@ def test_a_volume_stays_while_it_has_the_only_key(lab, eu):
         assert {pod.node for pod in workloads.ready(PEERS)} == {leader.node}
         entry = f"{sibling.name}.json"
         saved = json.loads(eu.kubectl("-n", HOME, "get", "secret/starling-identity", "-o", "json"))["data"][entry]
-        save_identity(eu, entry, None)
         crowded = workloads.ready(PEERS)
-    eventually(lambda: "its key is not in the identity Secret" in eu.kubectl("-n", HOME, "logs", leader.name),
-               WAIT_SECONDS, "the leader keeps the volume", 1)
+
+    def keeps_the_volume():
+        # The sibling has just started, and saves its entry again when it has received the state.
+        save_identity(eu, entry, None)
+        return "its key is not in the identity Secret" in eu.kubectl("-n", HOME, "logs", leader.name)
+    eventually(keeps_the_volume, WAIT_SECONDS, "the leader keeps the volume", 1)
     assert workloads.ready(PEERS) == crowded
 
     save_identity(eu, entry, saved)
