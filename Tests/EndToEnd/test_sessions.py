@@ -1,6 +1,7 @@
 """A session keeps its endpoint while other endpoints, shares and the agent change, with real packets."""
 
 import contextlib
+import json
 import socket
 import sys
 import time
@@ -57,7 +58,7 @@ class Sessions:
         """Makes a change, and returns when that agent has its new document in force."""
         def digest():
             with contextlib.suppress(FileNotFoundError):
-                status = node_lab.status(self.lab, f"a-{name}")
+                status = json.loads((self.lab.directory / f"a-{name}.json.status").read_text())
                 self.assertEqual(status["problem"], "")
                 return status["document"]
         before = clusters.eventually(digest, 60, "the agent reports")
