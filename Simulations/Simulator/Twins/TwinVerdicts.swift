@@ -169,13 +169,10 @@ struct TwinVerdicts {
   }
 
   private var onMixedEndpoints: Verdict {
-    // The warning comes with the first ready remote endpoint. If kube-proxy falls back to the reserve while no leader
-    // can write, only the earlier notice names the Service.
-    let isUnattended = outage([.peers, .apiServer]).map { $0 < lastDeparture } == true
-    let reasons = ["OutsideClientsAtRisk"] + (isUnattended ? ["RemoteEndpoints"] : [])
-    let events = cluster.server.events[twins.service.rawValue] ?? []
-    return twins.mixesEndpoints && !events.isDisjoint(with: reasons)
-      ? .reported(.spanWithoutLabel) : .violation
+    guard twins.mixesEndpoints, case .allowed = ifReported("OutsideClientsAtRisk") else {
+      return .violation
+    }
+    return .reported(.spanWithoutLabel)
   }
 
   private func isOutOfStep(_ route: TwinRule.Route) -> Bool {
@@ -191,7 +188,15 @@ struct TwinVerdicts {
     if twins.kind == .headless { return ifReported("RemoteMembers") }
     if isFirstPodNew { return .allowed }
     if isFirstPodUnheeded, isRecent(doctor.unyielding) { return .reported(.outsiderAtFirstPod) }
-    return isOutOfStep(route) ? onMixedEndpoints : .violation
+    guard isOutOfStep(route) else { return .violation }
+    // The warning comes with the first ready remote endpoint. If kube-proxy falls back to the reserve while no leader
+    // can write, only the earlier notice names the Service.
+    if twins.mixesEndpoints, !hasReadyPod, let since = outage([.peers, .apiServer]),
+      since < lastDeparture, case .allowed = ifReported("RemoteEndpoints")
+    {
+      return .reported(.spanWithoutLabel)
+    }
+    return onMixedEndpoints
   }
 
   /// A Service that is meant for the slice's clients alone has to say so in an Event.
