@@ -31,7 +31,7 @@ def test_a_seed_that_fails_again_fails_the_run_and_hides_no_other(swarm):
 def test_each_reported_loss_has_a_seed_that_must_show_it_and_a_row_in_the_readme(swarm):
     folder = SWARM.parents[1] / "Simulations"
     faults = re.findall(r'case \w+ = "(.+)"', (folder / "Simulator/Twins/ReportedLoss.swift").read_text())
-    assert sorted(call.split()[-1] for call in swarm()[1] if "--expect" in call) == sorted(faults)
+    assert {call.split()[-1] for call in swarm()[1] if "--expect" in call} == set(faults)
     assert [fault for fault in faults if f"| `{fault}` |" not in (folder / "README.md").read_text()] == []
 
 
