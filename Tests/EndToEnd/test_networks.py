@@ -155,7 +155,8 @@ def test_ipv6_packets_cross_a_path_that_is_too_narrow_for_them(net):
     b.offer()
     net.form(cidr="fd11::/48")
     a.wait_for_answer(size=LARGE, kind="AAAA")
-    assert a.tunnel(b)["pathSize"] < 700
+    # The halves of a packet fit the path, so answers can arrive before the search has ended.
+    eventually(lambda: a.tunnel(b)["pathSize"] < 700, WAIT_SECONDS, "the search finds the size of the path", 0.1)
 
     def echoes():
         with a.node.call(socket.socket, socket.AF_INET6, socket.SOCK_DGRAM) as client:
