@@ -27,6 +27,16 @@ import Testing
     #expect(rollout.lagging.isEmpty)
   }
 
+  @Test mutating func anAcknowledgementOfAnEarlierObjectConfirmsNothing() {
+    put("recreated", 2, applied: 8)
+    put("current", 8, applied: 8)
+    rollout.update(objects, isViewChanged: true, isWritten: true)
+    #expect(rollout.lagging == ["recreated"])
+    put("recreated", 2, applied: 2)
+    rollout.update(objects, isViewChanged: false, isWritten: true)
+    #expect(rollout.lagging.isEmpty)
+  }
+
   @Test mutating func nodesThatAreDownOrHaveNoAgentDoNotCount() {
     put("down", 2, applied: 1, taint: "node.kubernetes.io/unreachable")
     put("bare", 2, applied: .null)
@@ -39,8 +49,9 @@ import Testing
     let failure = NodeAcknowledgement(generation: 1, unserved: ["blue": "no IPv6"])
     for (name, taint) in [("a", "node.kubernetes.io/unreachable"), ("b", ""), ("c", "")] {
       put(name, 1, applied: 1, taint: .string(taint))
-      let network = KubernetesObject(
+      var network = KubernetesObject(
         .nodeNetworks, ObjectKey(name: name), ["status": failure.patch])
+      network.json["metadata"]?["generation"] = 1
       #expect(NodeAcknowledgement(network) == failure)
       objects.put(network, .nodeNetworks)
     }

@@ -28,8 +28,11 @@ public struct NodeAcknowledgement: Hashable, Sendable {
   public init(_ network: KubernetesObject) {
     // An older feed advances only the first of the two.
     let generation = network.status["observedGeneration"]?.integer
+    // A generation that the object has not reached belongs to an earlier object of this name, or to the time before etcd
+    // was restored. The feed wrote it before its watch showed that.
     self.init(
-      generation: generation, readsTables: network.status["tableGeneration"]?.integer == generation)
+      generation: generation.map { $0 > network.generation ? 0 : $0 },
+      readsTables: network.status["tableGeneration"]?.integer == generation)
     if readsTables, network.status["probes"]?.members != nil { probes = network.status["probes"] }
     hasKubeProxy = network.status["kubeProxy"] == true
     translation = network.status["translation"]?.string.map { .init(rawValue: $0) ?? .unknown }

@@ -163,6 +163,12 @@ import Testing
         try say(NodeStatus(document: NodeStatus.digest(ofDocument: bytes)))
         return isAcknowledged()
       })
+    // The feed corrects a generation that the object has not reached.
+    _ = try await lab.clusters[0].api.send(
+      .mergePatch(
+        ObjectID(.nodeNetworks, ObjectKey(name: "node0")),
+        ["status": ["observedGeneration": 1_000, "tableGeneration": 1_000]], subresource: "status"))
+    #expect(await eventually { isAcknowledged() })
     // It goes with its node, and no other client writes it again and again.
     let owner = fake.edit { api in
       api.store.all(.nodeNetworks).first?.metadata["ownerReferences"]?.array?.first
