@@ -25,6 +25,7 @@ extension Simulation {
     let machine = machines[index]
     machine.disk.bootEpoch = max(machine.disk.bootEpoch, machine.configuration.bootEpoch) + 1
     machine.configuration.bootEpoch = machine.disk.bootEpoch
+    machine.configuration.missing = machine.disk.missing
     machine.configuration.seed = nextSeed()
     boot(index)
   }

@@ -89,6 +89,8 @@ public struct Disk: Sendable {
   public internal(set) var bootEpoch: UInt64 = 0
   /// The controller's slice addresses, keyed by slice.
   var allocators: [String: AddressAllocator] = [:]
+  /// Like `StoreMeta.missing`: the part of the state that the disk lacks until its peer has caught up.
+  var missing: MissingState?
   /// Whether the disk refuses further writes.
   public var isFull = false
 

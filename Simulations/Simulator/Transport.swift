@@ -86,6 +86,7 @@ extension Simulation {
     case .persistBootEpoch(let epoch):
       machine.disk.bootEpoch = max(machine.disk.bootEpoch, epoch)
     case .peersChanged: admit(on: machine)
+    case .event(.caughtUp): machine.disk.missing = nil
     case .answer, .registersChanged, .confirmed, .event: break
     }
   }

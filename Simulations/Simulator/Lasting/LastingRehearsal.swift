@@ -134,7 +134,7 @@ public final class LastingRehearsal {
           disk = Disk()
           disk?.bootEpoch = simulation.machines[machine].disk.bootEpoch
           disk?.apply(StateCopy(of: state).changesets, [])
-          simulation.machines[machine].configuration.missing = .slices
+          disk?.missing = .slices
         }
         if let disk { simulation.restart(machine, from: disk) } else { simulation.restart(machine) }
       }

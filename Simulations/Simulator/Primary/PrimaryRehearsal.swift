@@ -191,7 +191,7 @@ public final class PrimaryRehearsal {
         var disk = Disk()
         disk.bootEpoch = machine.disk.bootEpoch
         disk.apply(StateCopy(of: state).changesets, [])
-        machine.configuration.missing = .slices
+        disk.missing = .slices
         simulation.restart(number, from: disk)
       }
     }
