@@ -42,6 +42,8 @@ final class SimulatedAPIServer {
 
   subscript(id: ObjectID) -> KubernetesObject? { collections[id.type]?.objects[id.key] }
 
+  var now: Instant { simulation.now }
+
   func collection(_ type: ResourceType) -> SimulatedCollection {
     collections[type] ?? SimulatedCollection()
   }
@@ -186,7 +188,9 @@ final class SimulatedAPIServer {
   }
 
   private func commit(_ object: KubernetesObject?, at id: ObjectID) {
-    guard let line = collections[id.type, default: SimulatedCollection()].store(object, at: id.key)
+    guard
+      let line = collections[id.type, default: SimulatedCollection()].store(
+        object, at: id.key, now: now)
     else { return }
     for watch in watches where watch.type == id.type { watch.send([line]) }
     onChange(id)

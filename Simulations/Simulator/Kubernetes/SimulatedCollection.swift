@@ -11,7 +11,9 @@ public enum APIServerTrouble: CaseIterable, Sendable {
   case forgetful
   /// Watches break off in the middle of a line.
   case cutting
-  /// It answers from a cache that is some changes behind, as one does that was just restarted.
+  /// Its lists lack the last changes, which the next watch delivers. A real server does that only if a list sets
+  /// `resourceVersion`, which Starling's do not ("Semantics for get and list" in the Kubernetes API concepts). It stands for
+  /// the mix of older and newer collections that a peer sees while it lists them after a restore of etcd.
   case stale
 }
 
@@ -27,7 +29,16 @@ struct SimulatedCollection {
 
   /// Changes that it remembers.
   private static let memory = 8
+  /// A stale list lacks at most this many changes, and none that is older than `lag`.
   private static let staleness = 3
+  private static let lag: Duration = .seconds(5)
+
+  private struct Snapshot {
+    var version: Int
+    var objects: [ObjectKey: KubernetesObject]
+    /// The time of the next change.
+    var end = Instant.distantFuture
+  }
 
   private(set) var version = 100
   private(set) var objects: [ObjectKey: KubernetesObject] = [:]
@@ -35,14 +46,14 @@ struct SimulatedCollection {
   /// Older ones cannot be watched from.
   private var oldest = 100
   /// As it was after each change that is remembered, for answers from a cache.
-  private var past: [(version: Int, objects: [ObjectKey: KubernetesObject])] = []
+  private var past: [Snapshot] = []
 
   // MARK: Content
 
   /// Stores an object, or deletes it (`nil`), and returns the line that watches get.
-  mutating func store(_ new: KubernetesObject?, at key: ObjectKey) -> [UInt8]? {
+  mutating func store(_ new: KubernetesObject?, at key: ObjectKey, now: Instant) -> [UInt8]? {
     guard var object = new ?? objects[key] else { return nil }
-    past.append((version, objects))
+    past.append(Snapshot(version: version, objects: objects, end: now))
     if past.count > Self.staleness { past.removeFirst() }
     version += 1
     let kind = new == nil ? "DELETED" : objects[key] == nil ? "ADDED" : "MODIFIED"
@@ -60,14 +71,14 @@ struct SimulatedCollection {
   }
 
   /// The present version, or that of a cache that is behind.
-  func bookmark(during trouble: APIServerTrouble?) -> [UInt8] {
-    let seen = trouble == .stale ? past.first ?? present : present
+  func bookmark(during trouble: APIServerTrouble?, now: Instant) -> [UInt8] {
+    let seen = snapshot(during: trouble, now: now)
     return Self.line("BOOKMARK", ["metadata": ["resourceVersion": .string("\(seen.version)")]])
   }
 
   // MARK: Requests
 
-  func answer(_ request: APIRequest, during trouble: APIServerTrouble?) -> Answer {
+  func answer(_ request: APIRequest, during trouble: APIServerTrouble?, now: Instant) -> Answer {
     let query = Self.query(request.target)
     let isWatch = query["watch"] == "true"
     switch trouble {
@@ -78,7 +89,8 @@ struct SimulatedCollection {
     default: break
     }
     return isWatch
-      ? watch(from: query["resourceVersion"] ?? "") : list(query, isStale: trouble == .stale)
+      ? watch(from: query["resourceVersion"] ?? "")
+      : list(query, of: snapshot(during: trouble, now: now))
   }
 
   private func watch(from text: String) -> Answer {
@@ -92,11 +104,15 @@ struct SimulatedCollection {
     return .watch(lines: log.filter { $0.version > from }.map(\.line))
   }
 
-  private var present: (version: Int, objects: [ObjectKey: KubernetesObject]) { (version, objects) }
+  private var present: Snapshot { Snapshot(version: version, objects: objects) }
+
+  private func snapshot(during trouble: APIServerTrouble?, now: Instant) -> Snapshot {
+    trouble == .stale ? past.first { now < $0.end + Self.lag } ?? present : present
+  }
 
   /// All pages of a list are of one version: the token names it, and the place to go on from.
-  private func list(_ query: [String: String], isStale: Bool) -> Answer {
-    var seen = isStale ? past.first ?? present : present
+  private func list(_ query: [String: String], of snapshot: Snapshot) -> Answer {
+    var seen = snapshot
     var start = 0
     if let token = query["continue"] {
       let parts = token.split(separator: "-").compactMap { Int($0) }

@@ -79,7 +79,7 @@ final class SimulatedWatch {
   }
 
   private func answer(_ call: WatchMachine.Call, _ request: APIRequest) {
-    switch server.collection(type).answer(request, during: server.trouble) {
+    switch server.collection(type).answer(request, during: server.trouble, now: server.now) {
     case .unreachable: handle(.ended(call, .unreachable("refused")))
     case .response(let response): handle(.answered(call, response))
     case .watch(let lines):
@@ -89,7 +89,7 @@ final class SimulatedWatch {
       let seconds = machine.configuration.watchSeconds
       process.schedule(after: .seconds(seconds.lowerBound + rng.below(seconds.count))) { [self] in
         guard open == call else { return }
-        send([server.collection(type).bookmark(during: server.trouble)])
+        send([server.collection(type).bookmark(during: server.trouble, now: server.now)])
         open = nil
         deliver(.ended(call, nil))
       }
