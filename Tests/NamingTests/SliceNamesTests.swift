@@ -98,16 +98,17 @@ import Testing
   }
 
   /// Until the service has an address of its own. A client would keep a Pod's real address after a switch.
-  @Test(arguments: [false, true])
-  func aNameWithAPrimaryHasOnlyAddressesThatNodesCanClose(hasPrimary: Bool) throws {
+  @Test(arguments: [false, true], [false, true])
+  func aNameWithAPrimaryHasOnlyAddressesThatNodesCanClose(hasPrimary: Bool, canClose: Bool) throws {
     var fixture = try Fixture()
+    fixture.blue.dns.ordinaryNames = canClose
     let sql = ServiceName(namespace: "shop", name: "sql")
     let pod = ServiceEndpoint(address: try #require(IPAddress("10.244.1.7")))
     fixture.platform = { ($0.hasServiceAddresses, $0.localEndpoints) = (true, [sql: [pod]]) }
     if hasPrimary { fixture.blue.primaries[sql] = PrimaryState(wanted: nil, candidates: ["a"]) }
     for isPublished in [false, true] {
       try fixture.export("sql", from: "a", ["10.11.0.9"], ready: isPublished)
-      let expected = !hasPrimary ? ["10.244.1.7"] : isPublished ? ["10.11.0.9"] : []
+      let expected = !(hasPrimary && canClose) ? ["10.244.1.7"] : isPublished ? ["10.11.0.9"] : []
       for zone in ["slice", "clusterset"] {
         #expect(try fixture.texts("sql.shop.svc.\(zone).local") == expected)
       }

@@ -111,10 +111,11 @@ struct ServiceNames: Sendable {
     }
 
     /// Returns the endpoints of an export that the service's name may have. Nodes can close the slice addresses of a former
-    /// primary, but not the real addresses of its Pods, which a client would keep in its cache and its connections.
+    /// primary, but not the real addresses of its Pods, which a client would keep in its cache and its connections. Without
+    /// `dns.ordinaryNames` they close nothing to the cluster's own clients.
     private func candidates(of export: ServiceExport) -> [ServiceEndpoint] {
       guard export.cluster == sources.reachability.local, service.type != .headless,
-        view.primaries[service.service] != nil
+        view.dns.ordinaryNames, view.primaries[service.service] != nil
       else { return export.endpoints }
       return sources.ownEndpoints(of: signed, in: view) ?? export.endpoints
     }
