@@ -154,6 +154,16 @@ import Testing
     #expect(Array(world.networks.keys) == [Self.names[0]])
   }
 
+  @Test mutating func aGatewayKeepsItsCallsButConfirmsNoPortAfterARestoreOfEtcd() throws {
+    let before = proxied
+    world.setStatus(NodeAcknowledgement(generation: 1_000).patch, of: Self.names[1])
+    remote.export("api", "10.100.0.2", on: "node0")
+    try settle(slow: 1)
+    #expect(proxied == before && before.count == 2)
+    try settle()
+    #expect(proxied.count == 4)
+  }
+
   @Test mutating func aNewPortIsUsedOnceAllGatewaysHaveIt() throws {
     let before = proxied
     remote.export("api", "10.100.0.2", on: "node0")

@@ -166,6 +166,31 @@ import Testing
     #expect(try Effect(large).diversions.isEmpty)
   }
 
+  @Test(arguments: [true, false])
+  func anOldDocumentConfirmsNothingOfARecreatedOrRestoredObject(isRecreated: Bool) throws {
+    var large = try small()
+    var composer = NodeComposer(.node("node1"))
+    func compose(uid: String, generation: Int64) throws -> Int64? {
+      var objects = large.world.objects
+      var network = try #require(large.world.network(of: "node1"))
+      network.json["metadata"]?["uid"] = .string(uid)
+      network.json["metadata"]?["generation"] = .integer(generation)
+      objects.put(network, .nodeNetworks)
+      return try composer.compose(objects, changed: .all)?.generation
+    }
+    #expect(try compose(uid: "first", generation: 8) == 8)
+    large.world.apply([RegisterWrite(path: "slice/bench/dns", value: ["ordinaryNames": false])])
+    for action in large.world.plan([.nodeNetworks, .nodeTables])
+    where action.id.type == .nodeNetworks {
+      try large.world.carryOut(action)
+    }
+    let uid = isRecreated ? "second" : "first"
+    #expect(try compose(uid: uid, generation: isRecreated ? 8 : 2) == 0)
+    #expect(try compose(uid: uid, generation: 9) == 0)
+    try large.settle()
+    #expect(try compose(uid: uid, generation: 9) == 9)
+  }
+
   @Test func anOldStateKeepsTheTableOfASliceThatItLacks() throws {
     var large = try small()
     let before = try Effect(large)

@@ -93,7 +93,7 @@ actor NodeAcknowledger {
     guard let (status, probes) = readAgent() else {
       // The probes of an agent that is gone say nothing.
       var without = written
-      without.probes = nil
+      (without.probes, without.isAhead) = (nil, false)
       return without == written ? nil : without
     }
     let applied = pending.last { $0.digest == status.document }?.generation ?? written.generation

@@ -95,8 +95,8 @@ public struct NodeComposer: Sendable {
   private let network: String?
   private let checksConsent: Bool
   private var tables = NodeTables()
-  /// The last spec of the node that agreed with the tables.
-  private var accepted: (spec: NodeNetworkSpec, generation: Int64)?
+  /// The last spec of the node that agreed with the tables, and the object that had it.
+  private var accepted: (spec: NodeNetworkSpec, generation: Int64, uid: String)?
   /// The exclusive diversions of the services that `accepted` closes, keyed by slice.
   private var fences: [String: [NodeDiversion]] = [:]
   /// The text of each other node, keyed by slice.
@@ -213,10 +213,13 @@ public struct NodeComposer: Sendable {
     }
     awaited = latest.slices.filter { usesTables && !agrees($0, with: covers[$0.name]) }.map(\.name)
     if awaited.isEmpty {
-      (accepted, fences) = ((latest, own.generation), Self.fences(latest, covers))
+      (accepted, fences) = ((latest, own.generation, own.uid), Self.fences(latest, covers))
+    } else if let last = accepted, last.uid != own.uid || last.generation > own.generation {
+      // The object was created again, or etcd was restored. The document confirms none of its generations.
+      accepted?.generation = 0
     }
     if !usesTables { furtherWatches = [Self.watch(.neighbours)] }
-    guard let (spec, generation) = accepted, usesTables || objects[.neighbours] != nil else {
+    guard let (spec, generation, _) = accepted, usesTables || objects[.neighbours] != nil else {
       return nil
     }
     var parts: [WrittenPart] = []

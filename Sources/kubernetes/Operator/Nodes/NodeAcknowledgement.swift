@@ -6,6 +6,9 @@ public import NodeObjects
 public struct NodeAcknowledgement: Hashable, Sendable {
   /// The generation that the agent has applied. 0: it runs and has applied none; `nil`: the node has no agent.
   public var generation: Int64?
+  /// True if the status has a generation that the object has not reached; `generation` is then 0. Such a value belongs to
+  /// an earlier object of this name, or to the time before a restore of etcd: the feed wrote it before its watch showed that.
+  public var isAhead = false
   /// The slices that the agent has left out, with the reason.
   public var unserved: [String: String]
   /// Whether the feed that confirmed `generation` reads NodeTables.
@@ -28,11 +31,9 @@ public struct NodeAcknowledgement: Hashable, Sendable {
   public init(_ network: KubernetesObject) {
     // An older feed advances only the first of the two.
     let generation = network.status["observedGeneration"]?.integer
-    // A generation that the object has not reached belongs to an earlier object of this name, or to the time before etcd
-    // was restored. The feed wrote it before its watch showed that.
     self.init(
-      generation: generation.map { $0 > network.generation ? 0 : $0 },
-      readsTables: network.status["tableGeneration"]?.integer == generation)
+      generation: generation, readsTables: network.status["tableGeneration"]?.integer == generation)
+    if generation ?? 0 > network.generation { (self.generation, isAhead) = (0, true) }
     if readsTables, network.status["probes"]?.members != nil { probes = network.status["probes"] }
     hasKubeProxy = network.status["kubeProxy"] == true
     translation = network.status["translation"]?.string.map { .init(rawValue: $0) ?? .unknown }

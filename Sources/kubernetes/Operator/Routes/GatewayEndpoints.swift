@@ -31,7 +31,8 @@ struct GatewayEndpoints: Sendable {
     let all = objects.list(K8s.NodeNetwork.self).filter { $0.gateway != nil }
     let parts = all.reduce(into: [:]) { $0[$1.name] = $1.slices }
     let networks = all.filter {
-      $0.gateway?.isReady == true && $0.acknowledgement.generation ?? 0 > 0
+      $0.gateway?.isReady == true
+        && ($0.acknowledgement.generation ?? 0 > 0 || $0.acknowledgement.isAhead)
     }
     (addresses, ports, awaited, hasStarted) = ([:], [:], [:], true)
     for network in networks {

@@ -163,12 +163,22 @@ import Testing
         try say(NodeStatus(document: NodeStatus.digest(ofDocument: bytes)))
         return isAcknowledged()
       })
-    // The feed corrects a generation that the object has not reached.
-    _ = try await lab.clusters[0].api.send(
-      .mergePatch(
-        ObjectID(.nodeNetworks, ObjectKey(name: "node0")),
-        ["status": ["observedGeneration": 1_000, "tableGeneration": 1_000]], subresource: "status"))
+    // The feed replaces a generation that the object has not reached, also if the agent is stuck on another document.
+    let network = ObjectID(.nodeNetworks, ObjectKey(name: "node0"))
+    func runAhead() async throws {
+      let status: JSON = ["observedGeneration": 1_000, "tableGeneration": 1_000]
+      _ = try await lab.clusters[0].api.send(
+        .mergePatch(network, ["status": status], subresource: "status"))
+    }
+    try await runAhead()
     #expect(await eventually { isAcknowledged() })
+    try say(NodeStatus(document: NodeStatus.digest(ofDocument: [])))
+    try await runAhead()
+    #expect(
+      await eventually {
+        let node = fake.edit { $0.store.all(.nodeNetworks).first { $0.name == "node0" } }
+        return node?.status["observedGeneration"] == 0
+      })
     // It goes with its node, and no other client writes it again and again.
     let owner = fake.edit { api in
       api.store.all(.nodeNetworks).first?.metadata["ownerReferences"]?.array?.first
