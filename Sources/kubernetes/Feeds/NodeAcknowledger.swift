@@ -15,6 +15,8 @@ actor NodeAcknowledger {
   private let transport: APITransport
   /// What the NodeNetwork says; `nil`: it does not exist.
   private var written: NodeAcknowledgement?
+  /// The number of calls of `observe`.
+  private var observations: Int = 0
   /// The names of the slices in the NodeNetwork.
   private var slices: [String] = []
   /// Oldest first. While Pods come and go, the agent is always a little behind.
@@ -43,6 +45,7 @@ actor NodeAcknowledger {
   /// Reads the NodeNetwork.
   func observe(_ objects: ClusterObjects) {
     written = objects[node].map(NodeAcknowledgement.init)
+    observations += 1
     readsTables = NodeComposer.canReadTables(objects)
     let (known, latest) = (written?.generation ?? 0, objects[node]?.generation ?? 0)
     pending.removeAll { $0.generation <= known || latest < $0.generation }
@@ -128,8 +131,11 @@ actor NodeAcknowledger {
   }
 
   private func write(_ acknowledgement: NodeAcknowledgement) async -> Bool {
+    let before: Int = observations
     guard await patch(acknowledgement.patch) else { return false }
-    if written != nil { written = acknowledgement }
+    // The watch can deliver a later change before the response arrives. If it delivered an earlier one, the event
+    // of this write follows.
+    if observations == before { written = acknowledgement }
     nextTry = SystemClock.instant + .seconds(60)
     return true
   }

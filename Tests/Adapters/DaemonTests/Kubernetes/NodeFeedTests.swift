@@ -157,12 +157,14 @@ import Testing
     }
     #expect(!isAcknowledged())
     // An agent follows the document, which changes once more after its first report.
-    #expect(
+    func follow() async throws -> Bool {
       try await eventually {
         let bytes = Array(try #require(FileManager.default.contents(atPath: path)))
         try say(NodeStatus(document: NodeStatus.digest(ofDocument: bytes)))
         return isAcknowledged()
-      })
+      }
+    }
+    #expect(try await follow())
     // The feed replaces a generation that the object has not reached, also if the agent is stuck on another document.
     let network = ObjectID(.nodeNetworks, ObjectKey(name: "node0"))
     func runAhead() async throws {
@@ -171,7 +173,7 @@ import Testing
         .mergePatch(network, ["status": status], subresource: "status"))
     }
     try await runAhead()
-    #expect(await eventually { isAcknowledged() })
+    #expect(try await follow())
     try say(NodeStatus(document: NodeStatus.digest(ofDocument: [])))
     try await runAhead()
     #expect(

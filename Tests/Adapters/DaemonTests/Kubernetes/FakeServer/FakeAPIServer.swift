@@ -100,6 +100,9 @@ final class FakeAPIServer: Sendable {
     }
   }
 
+  /// Runs once, after the next request was carried out and before its response is sent.
+  let beforeResponse = Mutex<(@Sendable () async -> Void)?>(nil)
+
   fileprivate let connections = Mutex<[ObjectIdentifier: any Channel]>([:])
 
   /// Changes or reads what the server holds; watches hear of it.
@@ -214,7 +217,13 @@ private final class FakeConnection: ChannelInboundHandler {
       let request = FakeAPI.Request(
         method: head.method.rawValue, target: head.uri, token: token,
         contentType: head.headers.first(name: "content-type"), body: body)
-      answer(server.handle(request, on: context.channel), context)
+      let result = server.handle(request, on: context.channel)
+      guard let work = server.beforeResponse.withLock({ $0.take() }) else {
+        return answer(result, context)
+      }
+      context.eventLoop.makeFutureWithTask { await work() }.assumeIsolated().whenComplete { _ in
+        self.answer(result, context)
+      }
     }
   }
 
