@@ -87,3 +87,17 @@ def test_d(): pass
         assert start_pytest(run, number, source, "--part", f"{number}/2").wait()
         parts.append("".join(re.findall(r"::test_(.) passed", (run.folder / f"{number}.log").read_text())))
     assert parts == ["acd", "b"]
+
+
+@pytest.mark.parametrize("releases", [1, 2])
+def test_the_parts_do_not_depend_on_the_earlier_releases_that_are_built(run, releases):
+    source = f"""
+@pytest.fixture
+def start_lab(): pass
+@pytest.mark.parametrize("old", range({releases}))
+def test_a(start_lab, old): pass
+def test_b(start_lab): pass
+def test_c(start_lab): pass
+"""
+    assert start_pytest(run, "first", source, "--part", "1/2").wait()
+    assert re.findall(r"::test_(.) passed", (run.folder / "first.log").read_text()) == ["b"]

@@ -28,6 +28,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     def turn(item: pytest.Item) -> int:
         unit = item.nodeid if "start_lab" in getattr(item, "fixturenames", ()) else str(item.path)
         return turns.setdefault(unit, len(turns))
+    # A test with the parameter `old` exists once for each earlier release that is built. Those are dealt last, so
+    # that every other test is in the same part on every machine.
+    for item in sorted(items, key=lambda item: "old" in getattr(item, "fixturenames", ())):
+        turn(item)
     items[:] = [item for item in items if turn(item) % count == number - 1]
 
 
