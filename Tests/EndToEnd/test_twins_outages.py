@@ -267,9 +267,10 @@ def test_the_node_of_a_peer_and_a_gateway_loses_power(lab, twins):
     workloads, node = Workloads(eu), eu.nodes[1]
     for selector in (PEERS, GATEWAYS):
         workloads.wait_until_spread(selector)
-    with workloads.cordoned(node):
-        twins.here.kubectl("rollout", "restart", "deployment/server")
-        twins.here.settle()
+    # A cordon would not do: after a restart of the API server, the scheduler can see the Pod before the cordon.
+    on_the_other_node = {"spec": {"template": {"spec": {"nodeName": eu.control_plane.name}}}}
+    twins.here.kubectl("patch", "deployment/server", "--type=merge", "-p", json.dumps(on_the_other_node))
+    twins.here.settle()
     with twins.calls() as calls:
         node.power_off()
         eventually(lambda: len(workloads.ready(PEERS)) == 1, WAIT_SECONDS, "Kubernetes marks the node", 1)
