@@ -160,6 +160,10 @@ import Testing
     remote.export("api", "10.100.0.2", on: "node0")
     try settle(slow: 1)
     #expect(proxied == before && before.count == 2)
+    // The feed writes this until its agent has applied the current document.
+    world.setStatus(NodeAcknowledgement(generation: 0).patch, of: Self.names[1])
+    try settle(slow: 1)
+    #expect(proxied == before)
     try settle()
     #expect(proxied.count == 4)
   }

@@ -10,6 +10,8 @@ internal import Slices
 struct GatewayEndpoints: Sendable {
   /// The addresses of the usable gateways' Pods, ascending, keyed by slice.
   private var addresses: [String: [IPAddress]] = [:]
+  /// The addresses of the usable gateways' Pods, keyed by NodeNetwork.
+  private var usable: [String: [IPAddress]] = [:]
   /// The confirmed ports.
   private var ports: [GatewayImport.Key: UInt16] = [:]
   /// The first generation of each NodeNetwork that was seen to list a port that is not confirmed yet.
@@ -27,13 +29,18 @@ struct GatewayEndpoints: Sendable {
   /// Reads the NodeNetworks.
   mutating func update(_ objects: ClusterObjects) {
     let old = self
-    // A gateway that has applied nothing yet does not serve any port.
     let all = objects.list(K8s.NodeNetwork.self).filter { $0.gateway != nil }
     let parts = all.reduce(into: [:]) { $0[$1.name] = $1.slices }
-    let networks = all.filter {
-      $0.gateway?.isReady == true
-        && ($0.acknowledgement.generation ?? 0 > 0 || $0.acknowledgement.isAhead)
+    // A gateway that has applied nothing yet does not serve any port. One that was usable still serves its ports
+    // when its feed replaces a generation that is ahead with 0.
+    let networks = all.filter { network in
+      guard let gateway = network.gateway, gateway.isReady,
+        let generation = network.acknowledgement.generation
+      else { return false }
+      return generation > 0 || network.acknowledgement.isAhead
+        || old.usable[network.name] == gateway.addresses
     }
+    usable = networks.reduce(into: [:]) { $0[$1.name] = $1.gateway?.addresses }
     (addresses, ports, awaited, hasStarted) = ([:], [:], [:], true)
     for network in networks {
       let own = network.gateway?.addresses ?? []
