@@ -15,6 +15,8 @@ actor NodeAcknowledger {
   private let transport: APITransport
   /// What the NodeNetwork says; `nil`: it does not exist.
   private var written: NodeAcknowledgement?
+  /// The UID of the NodeNetwork, to which the pending generations belong.
+  private var uid: String?
   /// The number of calls of `observe`.
   private var observations: Int = 0
   /// The names of the slices in the NodeNetwork.
@@ -46,6 +48,7 @@ actor NodeAcknowledger {
   func observe(_ objects: ClusterObjects) {
     written = objects[node].map(NodeAcknowledgement.init)
     observations += 1
+    if objects[node]?.uid != uid { (uid, pending) = (objects[node]?.uid, []) }
     readsTables = NodeComposer.canReadTables(objects)
     let (known, latest) = (written?.generation ?? 0, objects[node]?.generation ?? 0)
     pending.removeAll { $0.generation <= known || latest < $0.generation }
