@@ -112,7 +112,7 @@ struct ServiceNames: Sendable {
 
     /// Returns the endpoints of an export that the service's name may have. Nodes can close the slice addresses of a former
     /// primary, but not the real addresses of its Pods, which a client would keep in its cache and its connections. Without
-    /// `dns.ordinaryNames` they close nothing to the cluster's own clients.
+    /// `dns.ordinaryNames` the primary is not enforced for the cluster's own clients (`PrimaryNotEnforced`).
     private func candidates(of export: ServiceExport) -> [ServiceEndpoint] {
       guard export.cluster == sources.reachability.local, service.type != .headless,
         view.dns.ordinaryNames, view.primaries[service.service] != nil
