@@ -114,6 +114,8 @@ def cut(lab, everyone, options, say):
 
 
 def traffic(everyone):
+    # A peer reuses its metrics for a second (`MetricsText`).
+    time.sleep(1)
     return sum(
         cluster.metric("starling_gossip_sent_datagram_bytes_total")
         + cluster.metric("starling_gossip_sent_frame_bytes_total") for cluster in everyone)
@@ -149,9 +151,9 @@ def large(lab, everyone, options, say):
     out["large_arrived_ms"] = round(until(
         lambda: all(imported(c, "large") == count for c in others), 120, "all endpoints"))
     out["large_bytes_per_endpoint"] = round((traffic(everyone) - sent) / count)
-    quiet = traffic(everyone)
+    quiet, since = traffic(everyone), time.monotonic()
     time.sleep(10)
-    idle = (traffic(everyone) - quiet) / 10
+    idle = (traffic(everyone) - quiet) / (time.monotonic() - since)
     say(f"large: {out}")
 
     sent, asked = traffic(everyone), [requests(c) for c in everyone]
@@ -175,9 +177,8 @@ def large(lab, everyone, options, say):
         there = {e["addresses"][0] for item in own for e in item["endpoints"]}
         return there == wanted and all(imported(c, "large") == count for c in others)
     out["restart_settled_ms"] = round(until(settled, 120, "the restart has arrived"))
-    elapsed = time.monotonic() - began
     out["restart_bytes_per_changed_endpoint"] = round(
-        (traffic(everyone) - sent - idle * elapsed) / count)
+        (traffic(everyone) - sent - idle * (time.monotonic() - began)) / count)
     out["restart_api_requests"] = [
         round(requests(c) - before) for c, before in zip(everyone, asked)]
     out["restart_moments_without_answer"] = lost
