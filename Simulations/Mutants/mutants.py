@@ -532,9 +532,9 @@ MUTANTS = [
     ),
     (
         "twins: the failover of a Service with a load balancer ends with the handover",
-        "Sources/kubernetes/Operator/Routes/NodeDiversions.swift",
-        "return diversion.rule.servesAfterProxy",
-        "return diversion.rule.servesAfterProxy && !MUTANT",
+        "Sources/kubernetes/Operator/Routes/Diversion.swift",
+        "out.rule.permille = 0",
+        "out.rule.permille = 0\n    if MUTANT { out.rule.isAfterProxy = false }",
     ),
     (
         "primary: a cluster hands over without waiting for its data path",
