@@ -548,4 +548,10 @@ MUTANTS = [
         "guard token.holder == cluster else { return token }",
         "guard token.holder == cluster || (MUTANT && isWanted == true) else { return token }",
     ),
+    (
+        "spread: a version that fits no node moves replicas that were ready",
+        "Sources/slices/Controller/Spread/RoomTracker.swift",
+        "if let fitting = room, fitting >= min(peak,",
+        "if let fitting = room, !MUTANT, fitting >= min(peak,",
+    ),
 ]

@@ -103,11 +103,14 @@ final class SpreadInvariants {
     // A write that is on its way was decided for the version before.
     rehearsal.simulation.run(for: Self.writeTime)
     before = zip(before, deployments).map { (max($0.replicas, $1.count), $0.ready) }
+    let missing = rehearsal.entry.replicas - before.map(\.ready).reduce(0, +)
     for _ in 0..<60 where violations.isEmpty {
       rehearsal.simulation.run(for: .seconds(1))
       for (index, (replicas, ready)) in before.enumerated() {
         let (deployment, name) = (deployments[index], SpreadPlan.name(index))
-        if deployment.replicas > replicas + 1 {
+        // Only ready Pods show that a cluster had room. Replicas that ran nowhere look for it, as a new Deployment's do.
+        let most = max(replicas + 1, flaw == .unschedulable ? ready + missing : 0)
+        if deployment.replicas > most {
           violate("27: \(name) grows from \(replicas) to \(deployment.replicas) for a bad version")
         }
         // Such a version looks like a good one without room, for which 26 demands a place.
