@@ -35,6 +35,13 @@ final class SpreadInvariants {
     return view?.slices[SpreadPlan.slice]?.spreads.first.map { ($0, view?.drained ?? []) }
   }
 
+  private func reportsAutoscalerOff(_ index: Int) -> Bool {
+    let peers = rehearsal.clusters[index].site.peers.compactMap { rehearsal.processes[$0] }
+    return peers.flatMap(\.passes.controller.spreadStatuses).flatMap(\.shares.members).contains {
+      $0.cluster == SpreadPlan.name(index) && $0.report?.state == .autoscalerOff
+    }
+  }
+
   private func isUsed(_ index: Int, _ spread: Spread, drained: Set<String>) -> Bool {
     let name = SpreadPlan.name(index)
     return !drained.contains(name)
@@ -146,7 +153,10 @@ final class SpreadInvariants {
   private func imbalance(without lost: Int?) -> String? {
     let living = deployments.indices.filter { $0 != lost }
     let (spread, drained) = (rehearsal.entry, rehearsal.drained)
-    let used = living.filter { isUsed($0, spread, drained: drained) }.map { deployments[$0] }
+    // A peer reads from its own report whether a person has set 0 replicas to turn an HPA off, so a lie can misinform it.
+    let off = rehearsal.liars.filter(reportsAutoscalerOff)
+    let used = living.filter { isUsed($0, spread, drained: drained) && !off.contains($0) }
+      .map { deployments[$0] }
     func allowed(_ deployment: SimulatedDeployment) -> Int {
       deployment.cap.map { min($0, spread.perCluster.upperBound) } ?? deployment.count
     }

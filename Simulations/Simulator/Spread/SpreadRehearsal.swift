@@ -25,6 +25,8 @@ public final class SpreadRehearsal {
   private(set) var edits: [(spread: Spread, at: Instant)] = []
   /// The clusters that the admin has drained.
   private(set) var drained: Set<String> = []
+  /// The clusters that have published a false report.
+  private(set) var liars: Set<Int> = []
   /// The time from which no step can hold up the spread any longer.
   private(set) var recoveredAt = Instant.zero
   private var faultsEnd = Instant.zero
@@ -152,6 +154,7 @@ public final class SpreadRehearsal {
     case .lie(let index, let length):
       distrust(for: length + .seconds(5))
       fault(lasting: length) { _ in }
+      liars.insert(index)
       lie(clusters[index].site, until: simulation.now + length)
     case .rollOut(let index):
       for cluster in index.map({ [clusters[$0]] }) ?? clusters {
