@@ -86,6 +86,34 @@ private struct SpreadWorld {
     #expect(spread.run(for: 1) == 2)
   }
 
+  @Test func aClusterThatCannotFollowItsPodsReplacesNoneOfOthers() throws {
+    var spread = try SpreadWorld()
+    spread.own.outdatedSince = spread.world.now.instant
+    #expect(spread.run(for: 1) == 2 && spread.published?.share == 2)
+    #expect(spread.run(for: 1) == 2 && spread.published?.share == 0)
+    #expect(spread.run(for: 600) == 2 && spread.published?.share == 0)
+    spread.own.outdatedSince = nil
+    #expect(spread.run(for: 1) == 2 && spread.published?.share == 2)
+  }
+
+  @Test func aPeerThatHasNotListedDeploymentsWithdrawsTheShareOfItsOldReport() throws {
+    var spread = try SpreadWorld()
+    spread.world.local.deployments = [:]
+    spread.world.publish()
+    #expect(spread.published?.share == 0 && spread.published?.replicas == 2)
+    #expect(spread.run(for: 1) == 2 && spread.published?.share == 2)
+  }
+
+  @Test func aLeaderWithoutItsLeaseWithdrawsTheShareOnce() throws {
+    var spread = try SpreadWorld()
+    spread.world.report.mayBeReplaced = true
+    spread.own.outdatedSince = spread.world.now.instant
+    #expect(spread.run(for: 2) == 2 && spread.published?.share == 0)
+    // The other peer has taken over.
+    spread.report("a", ready: 2)
+    #expect(spread.run(for: 10) == 2 && spread.published?.share == 2)
+  }
+
   @Test func theOldReportOfAClusterThatReturnsReplacesNothingAtFirst() throws {
     var spread = try SpreadWorld { $0.shrinkAfter = .seconds(10) }
     spread.world.heard = ["a", "b"]

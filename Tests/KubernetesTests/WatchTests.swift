@@ -125,6 +125,33 @@ private struct Watched {
 }
 
 @Suite struct WatchTests {
+  @Test func aFailureLastsIfTheNextWatchCannotCatchUp() throws {
+    var world = Watched()
+    world.handle(.start)
+    world.endWatch(.unreachable("reset"))
+    world.advance(.seconds(1))
+    let call = try #require(world.stream?.call)
+    world.handle(.received(call, CollectionServer.goneEvent()))
+    #expect(world.machine.store.failure?.since == .zero)
+    world.advance(.seconds(1))
+    #expect(world.machine.store.failure == nil)
+  }
+
+  @Test(arguments: [false, true])
+  func aFailureAndItsEndAreAnnouncedOnlyOnRequest(isWanted: Bool) {
+    var configuration = WatchConfiguration(.services)
+    configuration.announcesFailures = isWanted
+    var world = Watched()
+    world.machine = WatchMachine(configuration, seed: 7)
+    world.handle(.start)
+    world.refusals = Array(repeating: CollectionServer.failure(429, "TooManyRequests"), count: 3)
+    world.endWatch(.unreachable("reset"))
+    #expect(world.effects.count { $0 == .changed([]) } == (isWanted ? 1 : 0))
+    world.advance(.seconds(60))
+    #expect(world.refusals.isEmpty && world.machine.store.failure == nil)
+    #expect(world.effects.count { $0 == .changed([]) } == (isWanted ? 2 : 0))
+  }
+
   @Test func listsInPagesThenWatches() {
     var world = Watched()
     for index in 0..<10 { world.server.write("s\(index)", value: 1) }

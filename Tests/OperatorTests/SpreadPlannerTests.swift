@@ -54,6 +54,13 @@ import Testing
       patches() == [#"deployments {"metadata":{"resourceVersion":"7"},"spec":{"replicas":4}}"#])
   }
 
+  @Test mutating func aDeploymentIsOutdatedWhileItsWatchFails() {
+    put(.workloads, cap: "9", spec: .empty)
+    #expect(workload != nil && workload?.outdatedSince == nil)
+    objects[.workloads]?.failure = WatchFailure(since: .zero, reason: "429")
+    #expect(workload?.outdatedSince == .zero)
+  }
+
   @Test(arguments: [nil, "", "many", "-4", "+4", "4 ", "٤", "1234567890"])
   mutating func nothingIsScaledWithoutAValidCap(cap: String?) {
     put(.workloads, cap: cap, spec: .empty)

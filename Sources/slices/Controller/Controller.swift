@@ -399,6 +399,9 @@ public struct Controller: Sendable {
     if !(mayPublish || isAlone) || !wasReadOnly.isSubset(of: readOnly) { exports.forgetPublished() }
     wasReadOnly = readOnly
     defer { if !drafts.changed.isEmpty { schedule.request() } }
+    if pass.local.isLeader, pass.peer.standing.mayPublish {
+      publish(spreads.withdrawals(), outside: readOnly, effects: &effects)
+    }
     guard mayPublish || isAlone else { return }
     var writes = exports.writes(report, view, drafted, now: now)
     schedule.request(at: exports.nextPublication)
@@ -421,7 +424,13 @@ public struct Controller: Sendable {
     writes += spreads.writes(view, registers, now: now.instant) + primaries.writes(view)
     schedule.request(at: spreads.nextDeadline)
     writes += pass.gatewayWrites + records.consentWrites(pass.local.consent, registers)
-    writes.removeAll { readOnly.contains($0.scope) }
+    publish(writes, outside: readOnly, effects: &effects)
+  }
+
+  private func publish(
+    _ all: [RegisterWrite], outside readOnly: Set<Scope>, effects: inout [Effect]
+  ) {
+    let writes = all.filter { !readOnly.contains($0.scope) }
     guard !writes.isEmpty else { return }
     effects.append(
       .publish(writes.map { LocalRegister(scope: $0.scope, path: $0.path, value: $0.value) }))

@@ -13,6 +13,8 @@ public struct WatchConfiguration: Hashable, Sendable {
   public var mayBeForbidden = false
   /// Whether passes wait for the first list. If not, the type is absent from the objects until then.
   public var isAwaited = true
+  /// True if readers act on the store's `failure`. Its start and its end then count as changes, of no object.
+  public var announcesFailures = false
   /// Paths of members that are read here; all else is dropped, and changes of it are not
   /// changes. Empty: objects are kept whole.
   public var keeps: [[String]] = []

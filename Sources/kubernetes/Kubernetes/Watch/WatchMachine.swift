@@ -74,6 +74,12 @@ public struct WatchMachine: Sendable {
   }
 
   public mutating func handle(_ input: Input, now: Instant, effects: inout [Effect]) {
+    let wasCurrent = store.failure == nil
+    defer {
+      if configuration.announcesFailures, isSynced, wasCurrent != (store.failure == nil) {
+        effects.append(.changed([]))
+      }
+    }
     switch input {
     case .start:
       guard phase == .stopped else { return }
@@ -244,6 +250,14 @@ public struct WatchMachine: Sendable {
 
   private mutating func wentBack(now: Instant, effects: inout [Effect]) {
     effects.append(.event(.wentBack))
+    listAgain(now: now)
+  }
+
+  /// A watch that opened after a failure and cannot catch up has not ended that failure.
+  private mutating func listAgain(now: Instant) {
+    if let failingSince, store.failure == nil {
+      store.failure = WatchFailure(since: failingSince, reason: "the watch cannot be resumed")
+    }
     wait(then: .list, now: now)
   }
 
@@ -326,7 +340,7 @@ public struct WatchMachine: Sendable {
   private mutating func gone(asked: Next, now: Instant, effects: inout [Effect]) {
     effects.append(.event(.gone))
     if asked == .list { listsWhole = true }
-    wait(then: .list, now: now)
+    listAgain(now: now)
   }
 
   private mutating func notServed(now: Instant, effects: inout [Effect]) {

@@ -40,6 +40,7 @@ struct WorkloadReader: Sendable {
     return keeps.map { type, paths in
       var watch = WatchConfiguration(type)
       (watch.keeps, watch.mayBeForbidden, watch.isAwaited) = (paths, true, false)
+      watch.announcesFailures = type == .workloads
       if type == .unscheduledPods { watch.fieldSelector = "spec.nodeName=" }
       return watch
     }
@@ -162,6 +163,7 @@ struct WorkloadReader: Sendable {
     (out.cap, out.replicas) = (cap ?? 0, Int(deployment.replicas))
     // The status lags behind a count that was just lowered.
     (out.count, out.ready) = (out.replicas, min(out.replicas, Int(deployment.availableReplicas)))
+    out.outdatedSince = objects[.workloads]?.failure?.since
     out.readyDelay = .seconds(deployment.minReadySeconds)
     // A blocked rollout moves the last Pod only from a full cluster, and only if this is false (`RoomTracker`).
     out.hasOutsideClients = !entrances(of: deployment).isEmpty

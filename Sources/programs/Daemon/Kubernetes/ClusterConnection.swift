@@ -28,7 +28,7 @@ final class ClusterConnection: Sendable {
   ) {
     let inbox = Inbox()
     let namespace = configuration.cluster.namespace
-    // Without keys, the type was listed for the first time.
+    // Without keys, the type was listed for the first time, or its watch has failed or recovered.
     let changed: @Sendable (ResourceType, [ObjectKey]) -> Void = { type, keys in
       inbox.changed.withLock {
         $0.formUnion(keys.isEmpty ? .all : .only(Set(keys.map { ObjectID(type, $0) })))

@@ -1,3 +1,4 @@
+public import Base
 public import Slices
 
 /// A Deployment that a spread names, as the platform finds it.
@@ -38,6 +39,8 @@ public struct LocalDeployment: Hashable, Sendable {
   public var leastCount = 0
   public var replicas = 0
   public var ready = 0
+  /// Since when the platform cannot follow the Deployment, so that these figures may be old.
+  public var outdatedSince: Instant?
   /// How long a Pod has to pass its probes before it counts as ready.
   public var readyDelay = Duration.zero
   /// The Pods that have room, while others are unschedulable or over quota.

@@ -6,6 +6,8 @@ internal import Slices
 struct SpreadTracker: Sendable {
   /// Other clusters cause changes of the share, so reports have a pace: they must not use up this cluster's quota.
   static let reportInterval: Duration = .milliseconds(500)
+  /// A watch that a proxy has reset is back within this time. That must not restart other clusters' wait to shrink.
+  static let reconnectTime: Duration = .seconds(2)
 
   private struct Key: Hashable {
     var slice: String
@@ -20,6 +22,9 @@ struct SpreadTracker: Sendable {
     var own: ReplicaReport?
     /// The entry as this process first saw it.
     var first: Spread?
+    /// True while this peer cannot tell which Pods are ready. No other cluster may shrink for them then.
+    var isOutdated = false
+    var hasWithdrawn = false
 
     var hasOlderMember: Bool { reports.values.contains { $0.state == .scaling && $0.pods == nil } }
   }
@@ -83,7 +88,8 @@ struct SpreadTracker: Sendable {
       for spread in slice.spreads {
         let key = Key(slice: slice.name, deployment: spread.deployment)
         var entry = entries[key] ?? Entry()
-        entry.own = workload(of: spread, in: slice, local).map { found in
+        let seen = workload(of: spread, in: slice, local)
+        entry.own = seen.map { found in
           var workload = found
           // An older release takes over only what has no room.
           if workload.lacksClaim, !entry.hasOlderMember { workload.fitting = nil }
@@ -107,6 +113,8 @@ struct SpreadTracker: Sendable {
           mayBeOld && !mayGrowInDoubt(shares, entry) ? SpreadShares.Hold.unconfirmed : hold(shares)
         let status = SpreadStatus(slice: slice.name, shares, hold: reason)
         decide(&entry, status, admission, mayShrink: !mayBeOld, now: now)
+        entry.isOutdated = isOutdated(seen, now: now.instant)
+        if entry.isOutdated { entry.own?.share = 0 } else { entry.hasWithdrawn = false }
         statuses.append(status)
         entries[key] = entry
       }
@@ -118,6 +126,13 @@ struct SpreadTracker: Sendable {
   {
     guard let workloads = local.deployments else { return LocalDeployment(.notKubernetes) }
     return workloads[slice.name]?[spread.deployment]
+  }
+
+  private mutating func isOutdated(_ workload: LocalDeployment?, now: Instant) -> Bool {
+    guard let since = workload?.outdatedSince else { return workload == nil }
+    let due = since + Self.reconnectTime
+    if now < due { nextDeadline = min(nextDeadline, due) }
+    return due <= now
   }
 
   /// An old state may have a lower total, so the count does not shrink by it. It grows once a member has been absent for
@@ -165,6 +180,21 @@ struct SpreadTracker: Sendable {
       now: now.instant)
     guard let count else { return }
     orders.append(ScaleOrder(slice: status.slice, deployment: spread.deployment, count: count))
+  }
+
+  /// Returns the writes that set the share of outdated reports to 0. They need neither a present report nor a renewed
+  /// Lease. Each is made once, so that a peer which has taken over has the last word.
+  mutating func withdrawals() -> [RegisterWrite] {
+    var writes: [RegisterWrite] = []
+    for (key, entry) in entries where entry.isOutdated && !entry.hasWithdrawn {
+      guard var report = entry.reports[cluster], report.share > 0 else { continue }
+      report.share = 0
+      entries[key]?.hasWithdrawn = true
+      let path = SlicePath.replicas(slice: key.slice, cluster: cluster, deployment: key.deployment)
+      writes.append(
+        RegisterWrite(scope: .slice(key.slice), path: path.text, value: report.register))
+    }
+    return writes.sorted { $0.path < $1.path }
   }
 
   /// Returns the writes that make this cluster's reports current, if they are due.

@@ -39,7 +39,8 @@ public struct ReplicaReport: Hashable, Sendable {
   public var ready = 0
   /// The Pods that fit, once others have found no room for `pendingAfter`.
   public var ceiling: Int?
-  /// The share that the cluster has computed for itself. Others rely on no more of its Pods than this.
+  /// The share that the cluster has computed for itself. Others rely on no more of its Pods than this, so it is 0
+  /// while `ready` may be out of date.
   public var share = 0
   /// Absent from a release that neither gives away nor takes over the share of failing Pods.
   public var pods: Pods?
