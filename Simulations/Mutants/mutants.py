@@ -241,8 +241,8 @@ MUTANTS = [
     ),
     (
         "kubernetes: a version that is gone is watched from again", "Sources/kubernetes/Kubernetes/Watch/WatchMachine.swift",
-        "    wait(then: .list, now: now)\n  }\n\n  private mutating func notServed",
-        "    wait(then: MUTANT ? .watch : .list, now: now)\n  }\n\n  private mutating func notServed",
+        "if asked == .list { listsWhole = true }",
+        "if asked == .list { listsWhole = true }\n    if MUTANT { return wait(then: .watch, now: now) }",
     ),
     (
         "kubernetes: failures are not waited for", "Sources/kubernetes/Kubernetes/Watch/Backoff.swift",
