@@ -158,6 +158,17 @@ private struct Replicas {
     #expect(try #require(world.lease?.spec["leaseTransitions"]?.integer) <= transitions + 2)
   }
 
+  @Test func aReplicaThatWasJustDisplacedTakesAReleasedLeaseAtOnce() throws {
+    var world = Replicas(2)
+    try #require(world.elected == 0)
+    world.handle(1, .died("r0"))
+    world.advance(.seconds(6))
+    try #require(world.holders == [1])
+    world.handle(1, .release)
+    world.handle(0, .died("r1"))
+    #expect(world.holders == [0])
+  }
+
   @Test func aDeathOfSomebodyElseChangesNothing() throws {
     var world = Replicas(3)
     let first = try #require(world.elected)

@@ -120,7 +120,8 @@ public struct LeaseElector: Sendable {
       retry(nil, now)
     case .died(let identity):
       guard identity != configuration.identity, dead.insert(identity).inserted else { return }
-      if holder == identity, mayDisplaceHolder(now.instant) { read(now, &effects) }
+      // A holder that has stopped has released the lease, which is free even if no verdict counts.
+      if holder == identity, role == .follower, !isReleasing { read(now, &effects) }
     case .lives(let identity): if dead.remove(identity) != nil { truce = nil }
     case .connected(let isConnected):
       guard exchange(&self.isConnected, with: isConnected) != isConnected else { return }
