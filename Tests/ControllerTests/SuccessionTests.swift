@@ -1,5 +1,6 @@
 import Base
 import Controller
+import Replication
 import Slices
 import Testing
 
@@ -190,6 +191,22 @@ import Testing
     lag()
     world.local.inheritedEndpoints = [World.db: all.filter { !known.contains($0.address) }]
     #expect(reached().isEmpty)
+  }
+
+  @Test mutating func aFollowerWithAnOldStateLearnsWhichAddressesAreSuccessors() {
+    let (scope, old) = (Scope.slice("blue"), world.registers)
+    lag()
+    run([3, 4])
+    let (all, new) = (served(), world.registers)
+    let paths = new.paths(withPrefix: "slice/blue/", in: scope)
+      .filter { new.value($0, in: scope) != old.value($0, in: scope) }
+    for path in paths { world.set(path, old.value(path, in: scope), in: scope) }
+    world.restart()
+    (world.local.isLeader, world.local.inheritedEndpoints) = (false, [World.db: all])
+    #expect(world.pass().plan?.succeededEndpoints.isDisjoint(with: known) == true)
+    world.local.compared = .nothing
+    for path in paths { world.set(path, new.value(path, in: scope), in: scope) }
+    #expect(world.pass(after: .seconds(1)).plan?.succeededEndpoints == known)
   }
 
   @Test mutating func aNewLeaderKeepsTheSuccessors() {

@@ -366,7 +366,15 @@ struct ExportLedger: Sendable {
     guard let inherited else { return [] }
     let all = Set(inherited.keys).union(endpoints.keys)
     guard let previous, !observation.hasSliceChanges else { return all }
-    return all.filter { local.compared.contains($0) || previous[$0] != inherited[$0] }
+    // The registers say which of a Pod's addresses is its own, and those of a peer that has just started may be old.
+    func needsNewChoice(_ name: ServiceName) -> Bool {
+      guard let served = inherited[name], let slice = served.first?.slice else { return false }
+      return observation.changedServices(of: slice).contains(name)
+        && Set(served.map(\.target)).count < served.count
+    }
+    return all.filter {
+      local.compared.contains($0) || previous[$0] != inherited[$0] || needsNewChoice($0)
+    }
   }
 
   /// - Returns: the services that the platform has not read in this pass, and whose addresses changed.

@@ -64,6 +64,8 @@ public struct NodeNetworkPlanner: Sendable {
   private var actions: [String: [ObjectDiffer.Action]] = [:]
   /// True if changes were missed, because the objects could not be read.
   private var isStale = true
+  /// The `succeededEndpoints` of the last plan.
+  private var succeeded: Set<IPAddress> = []
   /// True if this peer writes the NodeNetworks.
   private var isWriter = false
   private var hasNewRole = false
@@ -192,6 +194,13 @@ public struct NodeNetworkPlanner: Sendable {
         pods: layout.pods, hosts: layout.hosts, away: layout.away, namespaces: layout.namespaces,
         inherited: inherited))
     touched.formUnion(.only(Set((difference.added + difference.removed).map(\.endpoint.node))))
+    // Whether an address is probed can change while it leads to the same Pod.
+    let reprobed = exchange(&succeeded, with: plan.succeededEndpoints)
+      .symmetricDifference(plan.succeededEndpoints)
+    if !reprobed.isSubset(of: (difference.added + difference.removed).lazy.map(\.endpoint.address))
+    {
+      touched = .all
+    }
     let pass = NodePass(
       plan: plan, objects: objects, changed: changed, services: services, outdated: outdated,
       layout: layout, placement: placement, written: written, rules: access.rules,
