@@ -17,6 +17,11 @@ final class OtherTeam {
     rng = SeedStreams(seed: seed).stream("other team \(site.name)")
   }
 
+  /// Returns true for the real address of one of its endpoints.
+  static func owns(_ address: IPAddress) -> Bool {
+    IPPrefix("198.18.0.0/16")?.contains(address) == true
+  }
+
   func start() {
     server.apply(
       ObjectID(.namespaces, ObjectKey(name: Self.namespace)),

@@ -1,4 +1,5 @@
 internal import Base
+internal import Kubernetes
 internal import Peer
 internal import Replication
 internal import Slices
@@ -79,9 +80,11 @@ struct ProgressRule {
 
   /// 36: a cluster that cannot follow another one still reaches its service, at the addresses that it knows.
   private func checkLagging(_ client: Int, _ faults: LastingFaults) {
-    // The names of a peer that starts without its API server have addresses which the nodes' access filters lack.
+    // Without the API server, the names of a new process or a new import have addresses which the nodes' access filters lack.
+    let key = ObjectKey(namespace: moving.name.namespace, name: moving.name.name)
+    let isImported = world.kubernetes(client)?.server[ObjectID(.serviceImports, key)] != nil
     let isAhead =
-      faults.withoutAPIServer.contains(client) && faults.restarts[client] != nil
+      faults.withoutAPIServer.contains(client) && (faults.restarts[client] != nil || !isImported)
       && world.revision.settings.access == .enforce
     guard !moving.isHeadless, !isAhead else { return }
     let serving = offers(moving).filter { other in

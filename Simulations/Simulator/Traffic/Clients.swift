@@ -95,7 +95,9 @@ final class Clients {
   }
 
   /// Returns a remote endpoint of a ClusterIP at which a node's own access filter refuses its client.
-  func refused(_ service: TrafficPlan.Service) -> IPAddress? {
+  ///
+  /// The rules do not allow an address that its cluster has since given to the other team.
+  func refused(_ service: TrafficPlan.Service, among clusters: [any TrafficCluster]) -> IPAddress? {
     for (node, rules) in cluster.rules.enumerated() {
       let client = site.clientAddress(node: node)
       guard let filter = rules?.filter, rules?.sources.contains(client) == true else { continue }
@@ -103,7 +105,9 @@ final class Clients {
         cluster.backends(of: address, on: node).filter { $0 != address && $0.isSliceAddress }
       }
       for address in chosen where !filter.letsOut(client, to: address) {
-        if !filter.delays(client, to: address) { return address }
+        let isReused = clusters.compactMap { $0.server(of: address)?.target }.contains(
+          where: OtherTeam.owns)
+        if !filter.delays(client, to: address), !isReused { return address }
       }
     }
     return nil

@@ -74,7 +74,7 @@ final class TrafficInvariants: Observer {
     }
     for (index, clients) in rehearsal.clients.enumerated() {
       clients.measureLag()
-      if let address = clients.refused(.api) {
+      if let address = clients.refused(.api, among: rehearsal.clusters) {
         violate("37: a node of c\(index + 1) refuses a call to \(address) that the rules allow")
       }
       for service in TrafficPlan.Service.allCases

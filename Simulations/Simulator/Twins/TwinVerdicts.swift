@@ -47,6 +47,8 @@ struct TwinVerdicts {
   private var unansweredSince: [Int: [IPAddress: Instant]] = [:]
   /// The time until which the policy may choose other clusters.
   private var mayLeaveUntil = Instant.zero
+  /// The highest count of replicas that the peers can believe in. They see no scale-down without the API server.
+  private var knownReplicas = 0
 
   init(_ cluster: KubernetesCluster, _ twins: TrafficPlan.Twins, in rehearsal: TrafficRehearsal) {
     self.rehearsal = rehearsal
@@ -109,7 +111,8 @@ struct TwinVerdicts {
     // `docs/reference/routing.md`: a single deleted Pod never counts.
     if pods.count(where: \.isLive) == mostReady - 1 { mostReady -= 1 }
     let replicas = cluster.workloads[twins.service].replicas
-    let usual = twins.followsReplicas && replicas > 0 ? min(mostReady, replicas) : mostReady
+    knownReplicas = outage([.apiServer]) == nil ? replicas : max(knownReplicas, replicas)
+    let usual = twins.followsReplicas && replicas > 0 ? min(mostReady, knownReplicas) : mostReady
     if ready == 0 || ready * 100 < usual * 70 { mayLeaveUntil = now + Self.hysteresis }
   }
 
@@ -237,6 +240,14 @@ struct TwinVerdicts {
     }
     // `docs/internals/nodes.md`: diversions outlive their agent by the time of their lease.
     if route.isDiverted, route.node == 0, outage([.agent]) != nil { return .allowed }
+    // Only the agent lets a Pod into the slice, and a restored namespace has new Pods.
+    let client = cluster.site.clientAddress(node: route.node)
+    if cluster.nodes[route.node].rules?.sources.contains(client) != true,
+      let since = outage(agent(of: route)),
+      rehearsal.outages.start(of: [.service], in: [home], at: now, lag: now - since) != nil
+    {
+      return .allowed
+    }
     guard let since = outage([.peers, .apiServer]) else {
       return .violation
     }
