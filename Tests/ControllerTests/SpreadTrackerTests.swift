@@ -104,7 +104,7 @@ private struct SpreadWorld {
     #expect(spread.run(for: 1) == 2 && spread.published?.share == 2)
   }
 
-  @Test func aLeaderWithoutItsLeaseWithdrawsTheShareOnce() throws {
+  @Test func aLeaderWithoutItsLeaseWithdrawsTheShareOnceInEachTerm() throws {
     var spread = try SpreadWorld()
     spread.world.report.mayBeReplaced = true
     spread.own.outdatedSince = spread.world.now.instant
@@ -112,6 +112,10 @@ private struct SpreadWorld {
     // The other peer has taken over.
     spread.report("a", ready: 2)
     #expect(spread.run(for: 10) == 2 && spread.published?.share == 2)
+    spread.world.local.isLeader = false
+    spread.run(for: 1)
+    spread.world.local.isLeader = true
+    #expect(spread.run(for: 1) == 2 && spread.published?.share == 0)
   }
 
   @Test func theOldReportOfAClusterThatReturnsReplacesNothingAtFirst() throws {

@@ -125,6 +125,18 @@ private struct Watched {
 }
 
 @Suite struct WatchTests {
+  @Test func aVersionThatIsGoneIsAnAnnouncedFailureUntilTheNextWatch() throws {
+    var configuration = WatchConfiguration(.services)
+    configuration.announcesFailures = true
+    var world = Watched()
+    world.machine = WatchMachine(configuration, seed: 7)
+    world.handle(.start)
+    world.handle(.received(try #require(world.stream?.call), CollectionServer.goneEvent()))
+    #expect(world.machine.store.failure?.since == .zero)
+    world.advance(.seconds(1))
+    #expect(world.machine.store.failure == nil)
+  }
+
   @Test func aFailureLastsIfTheNextWatchCannotCatchUp() throws {
     var world = Watched()
     world.handle(.start)

@@ -400,7 +400,7 @@ public struct Controller: Sendable {
     wasReadOnly = readOnly
     defer { if !drafts.changed.isEmpty { schedule.request() } }
     if pass.local.isLeader, pass.peer.standing.mayPublish {
-      publish(spreads.withdrawals(), outside: readOnly, effects: &effects)
+      publish(spreads.withdrawals(outside: readOnly), outside: readOnly, effects: &effects)
     }
     guard mayPublish || isAlone else { return }
     var writes = exports.writes(report, view, drafted, now: now)

@@ -255,6 +255,8 @@ public struct WatchMachine: Sendable {
 
   /// A watch that opened after a failure and cannot catch up has not ended that failure.
   private mutating func listAgain(now: Instant) {
+    // Readers that act on failures also need to know of a list that takes long, or comes late.
+    if configuration.announcesFailures { failingSince = failingSince ?? now }
     if let failingSince, store.failure == nil {
       store.failure = WatchFailure(since: failingSince, reason: "the watch cannot be resumed")
     }

@@ -114,7 +114,8 @@ struct SpreadTracker: Sendable {
         let status = SpreadStatus(slice: slice.name, shares, hold: reason)
         decide(&entry, status, admission, mayShrink: !mayBeOld, now: now)
         entry.isOutdated = isOutdated(seen, now: now.instant)
-        if entry.isOutdated { entry.own?.share = 0 } else { entry.hasWithdrawn = false }
+        if entry.isOutdated { entry.own?.share = 0 }
+        if !entry.isOutdated || !local.isLeader { entry.hasWithdrawn = false }
         statuses.append(status)
         entries[key] = entry
       }
@@ -184,10 +185,12 @@ struct SpreadTracker: Sendable {
 
   /// Returns the writes that set the share of outdated reports to 0. They need neither a present report nor a renewed
   /// Lease. Each is made once, so that a peer which has taken over has the last word.
-  mutating func withdrawals() -> [RegisterWrite] {
+  mutating func withdrawals(outside readOnly: Set<Scope>) -> [RegisterWrite] {
     var writes: [RegisterWrite] = []
     for (key, entry) in entries where entry.isOutdated && !entry.hasWithdrawn {
-      guard var report = entry.reports[cluster], report.share > 0 else { continue }
+      guard var report = entry.reports[cluster], report.share > 0,
+        !readOnly.contains(.slice(key.slice))
+      else { continue }
       report.share = 0
       entries[key]?.hasWithdrawn = true
       let path = SlicePath.replicas(slice: key.slice, cluster: cluster, deployment: key.deployment)
