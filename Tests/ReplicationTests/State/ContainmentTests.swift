@@ -196,7 +196,10 @@ import Testing
       write(world.admin, "slice/\(slice)/member/eu", nil)
       guard number % 2 == 1 else { continue }
       world.test.now.wallMilliseconds += StateLimits().graceMilliseconds
-      world.test.state.release(now: world.test.now, changes: &world.test.changes)
+      // `write` captures `world`, so two of its parts cannot be changed at once.
+      var test = world.test
+      test.state.release(now: test.now, changes: &test.changes)
+      world.test = test
     }
     #expect(world.test.state.index.scopes.count == 3)
   }
