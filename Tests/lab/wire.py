@@ -74,6 +74,8 @@ class Echo(Worker):
 
     def __init__(self, host: Namespace, port: int) -> None:
         self.listener, self.datagrams = (open_socket(host, "::", kind) for kind in KINDS)
+        # Connections that an earlier echo closed first keep the port until their TIME_WAIT ends (socket(7)).
+        self.listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         for each in (self.listener, self.datagrams):
             each.bind(("::", port))
         self.listener.listen()
