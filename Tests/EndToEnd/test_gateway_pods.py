@@ -10,7 +10,7 @@ import unittest.mock
 
 import pytest
 
-from lab import clusters, pod_network, wire
+from lab import clusters, node_lab, pod_network, wire
 from lab.clusters import eventually
 from test_node_networks import Case
 from test_nodes import V4, V6
@@ -175,12 +175,12 @@ class GROForwarding(PodCase):
         return "rx-udp-gro-forwarding: on" in node.host.check(["ethtool", "-k", "eth0"])
 
     def reported(self, name):
-        return json.loads((self.lab.directory / f"a-{name}.json.status").read_text()).get("groDevices")
+        return node_lab.status(self.lab, f"a-{name}").get("groDevices")
 
     def restart(self, node, is_allowed):
         node.agent.kill()
         node.agent.wait()
-        (self.lab.directory / f"a-node{node.number}.json.status").unlink()
+        (self.lab.directory / f"a-node{node.number}.json.status").unlink(missing_ok=True)
         with unittest.mock.patch.dict(os.environ, STARLING_UDP_GRO_FORWARDING=str(is_allowed).lower()):
             node.agent = self.a.agent(node.host, f"node{node.number}")
         eventually(lambda: self.gateways(f"node{node.number}")["way"], 30, "the agent")

@@ -546,8 +546,7 @@ class NodesOfBothFamilies(NodeCase):
         log = (node.folder / "agent.log").read_text()
         self.assertIn(f"slice {V6.slice} is not served: ", log)
         self.assertIn(off, log)
-        status = self.lab.directory / "a-node0.json.status"
-        self.assertIn(off, json.loads(status.read_text())["unserved"][V6.slice])
+        self.assertIn(off, node_lab.status(self.lab, "a-node0")["unserved"][V6.slice])
         self.assertNotIn(f"sx-{V6.slice}", node.inside("ip", "link"))
         # The agent leaves the node's own settings alone.
         self.assertEqual(node.host.check(["sysctl", "-n", off]).strip(), "1")
