@@ -95,22 +95,32 @@ final class Clients {
   }
 
   /// Returns a remote endpoint of a ClusterIP at which a node's own access filter refuses its client.
-  ///
-  /// The rules do not allow an address that its cluster has since given to the other team.
-  func refused(_ service: TrafficPlan.Service, among clusters: [any TrafficCluster]) -> IPAddress? {
+  func refused(_ service: TrafficPlan.Service) -> IPAddress? {
     for (node, rules) in cluster.rules.enumerated() {
       let client = site.clientAddress(node: node)
       guard let filter = rules?.filter, rules?.sources.contains(client) == true else { continue }
-      let chosen = (latest[service] ?? []).flatMap { address in
-        cluster.backends(of: address, on: node).filter { $0 != address && $0.isSliceAddress }
-      }
-      for address in chosen where !filter.letsOut(client, to: address) {
-        let isReused = clusters.compactMap { $0.server(of: address)?.target }.contains(
-          where: OtherTeam.owns)
-        if !filter.delays(client, to: address), !isReused { return address }
+      for address in remoteEndpoints(of: service, on: node)
+      where !filter.letsOut(client, to: address) {
+        if !filter.delays(client, to: address) { return address }
       }
     }
     return nil
+  }
+
+  /// Returns a remote endpoint of a ClusterIP that leads to a Pod of the other team.
+  func misrouted(_ service: TrafficPlan.Service, among clusters: [any TrafficCluster]) -> IPAddress?
+  {
+    let connected = site.tunnels.answering(from: site.name).map(\.cluster)
+    let remote = clusters.filter { connected.contains($0.site.name) }
+    return cluster.rules.indices.flatMap { remoteEndpoints(of: service, on: $0) }.first { address in
+      remote.compactMap { $0.server(of: address)?.target }.contains(where: OtherTeam.owns)
+    }
+  }
+
+  private func remoteEndpoints(of service: TrafficPlan.Service, on node: Int) -> [IPAddress] {
+    (latest[service] ?? []).flatMap { address in
+      cluster.backends(of: address, on: node).filter { $0 != address && $0.isSliceAddress }
+    }
   }
 
   /// Returns the endpoints that the first node's client gets now.

@@ -66,7 +66,7 @@ final class TrafficInvariants: Observer {
     }
   }
 
-  /// 18: every request reaches a Pod that is ready or still serving. 37: no fault makes a filter refuse it.
+  /// 18: every request reaches a Pod that is ready or still serving. 37: no fault makes a filter refuse it, or another team get it.
   func checkRequests() {
     // A Pod can be gone before the invariant applies to its cluster's clients.
     for cluster in rehearsal.clusters {
@@ -74,8 +74,11 @@ final class TrafficInvariants: Observer {
     }
     for (index, clients) in rehearsal.clients.enumerated() {
       clients.measureLag()
-      if let address = clients.refused(.api, among: rehearsal.clusters) {
+      if let address = clients.refused(.api) {
         violate("37: a node of c\(index + 1) refuses a call to \(address) that the rules allow")
+      }
+      if let address = clients.misrouted(.api, among: rehearsal.clusters) {
+        violate("37: a call of c\(index + 1) to \(address) reaches another team's Pod")
       }
       for service in TrafficPlan.Service.allCases
       where rehearsal.expectations.mustSucceed(service, from: index, now: now) {

@@ -160,7 +160,9 @@ struct ExportLedger: Sendable {
     touched.formUnion(endWithdrawals(view, now: now))
     let withdrawn = Dictionary(grouping: withdrawals.values.map(\.endpoint), by: \.service)
     touched.formUnion(passOn(touched, withdrawn, lagging, observation, now: now))
-    let (succeeded, reserved) = (successions.addresses, successions.reserved)
+    let (succeeded, reserved, called) = (
+      successions.addresses, successions.reserved, successions.called
+    )
     for service in touched {
       let all =
         (entries[service]?.endpoints ?? []) + (successions.endpoints[service] ?? [])
@@ -175,19 +177,22 @@ struct ExportLedger: Sendable {
       allocators[slice]?.forgetReleased { [withdrawals] in
         forms($0).contains { withdrawals[$0] != nil || reserved.contains($0) }
       }
-      allocators[slice]?.endWithdrawals { [withdrawals] in
-        forms($0).contains { withdrawals[$0] != nil }
-      }
+      allocators[slice]?.retainReleased { forms($0).contains(where: called.contains) }
     }
     let isPaused = !unplaced.isEmpty && allocators.values.contains { $0.paused != nil }
-    retryAt =
-      isPaused || unplaced.keys.contains(where: hasRoom) ? now + Self.retryDelay : .distantFuture
+    if isPaused || unplaced.keys.contains(where: hasRoom) {
+      retryAt = now + Self.retryDelay
+    } else if !unplaced.isEmpty, !reserved.isEmpty {
+      retryAt = min(successions.nextRelease(after: now), lagging.nextDeadline)
+    } else {
+      retryAt = .distantFuture
+    }
     uncompared.formUnion(local.compared)
     return .only(touched)
   }
 
   private func hasRoom(for service: ServiceName) -> Bool {
-    entries[service].flatMap { allocators[$0.slice] }?.hasRoom(for: service.namespace) == true
+    entries[service].flatMap { allocators[$0.slice] }?.hasRoom(for: service) == true
   }
 
   /// Returns what has no address, apart from the compared services, keyed by slice.

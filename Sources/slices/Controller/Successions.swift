@@ -5,6 +5,7 @@ internal import Slices
 /// one of the `LaggingMembers` may call it.
 ///
 /// An endpoint with a hostname has no successor, and neither has one of a headless service: clients mean that very endpoint.
+/// Its address is only `reserved`.
 struct Successions: Sendable {
   /// The present state of one service.
   struct Service {
@@ -28,6 +29,8 @@ struct Successions: Sendable {
     var end = Instant.distantFuture
     /// The real address to which it led last.
     var target: IPAddress
+    /// True if the endpoint has a hostname.
+    var isNamed: Bool
     /// True if it left while it was ready. It then keeps its address for the time of a withdrawal, for all other clients.
     var wasReady = true
     var isCalled = false
@@ -40,8 +43,16 @@ struct Successions: Sendable {
   private var isFollowing = false
 
   var addresses: Set<IPAddress> { Set(endpoints.values.joined().map(\.address)) }
-  /// The addresses that have a successor, or may yet need one.
+  /// The addresses of gone endpoints that a member may call, also one whose lag is not known yet. No other service gets them.
   var reserved: Set<IPAddress> { Set(gone.values.flatMap(\.keys)) }
+  /// Those of `reserved` that a member with a known lag may call.
+  var called: Set<IPAddress> { Set(gone.values.joined().filter(\.value.isCalled).map(\.key)) }
+
+  /// Returns the time at which the next address that is not `called` ceases to be `reserved`.
+  func nextRelease(after now: Instant) -> Instant {
+    gone.values.flatMap(\.values).filter { !$0.isCalled && now < $0.end }.map(\.end).min()
+      ?? .distantFuture
+  }
 
   /// - Parameters:
   ///   - changed: the services whose state may have changed.
@@ -85,21 +96,21 @@ struct Successions: Sendable {
     let end = now + LaggingMembers.noticeTime
     let ready = Set(
       (service.export?.endpoints ?? []).filter { $0.ready && !$0.isTerminating }.map(\.address))
-    for endpoint in service.endpoints where endpoint.hostname.isEmpty {
+    for endpoint in service.endpoints {
       let known =
         before.removeValue(forKey: endpoint.address) ?? lives.removeValue(forKey: endpoint.address)
       present[endpoint.address] = Life(
         slice: endpoint.slice, start: known?.start ?? now, target: endpoint.target,
-        wasReady: ready.contains(endpoint.address))
+        isNamed: !endpoint.hostname.isEmpty, wasReady: ready.contains(endpoint.address))
     }
     for (address, life) in before {
       lives[address] = life
       lives[address]?.end = end
     }
-    for endpoint in service.withdrawn
-    where endpoint.hostname.isEmpty && lives[endpoint.address] == nil {
+    for endpoint in service.withdrawn where lives[endpoint.address] == nil {
       lives[endpoint.address] = Life(
-        slice: endpoint.slice, start: now, end: end, target: endpoint.target)
+        slice: endpoint.slice, start: now, end: end, target: endpoint.target,
+        isNamed: !endpoint.hostname.isEmpty)
     }
     (exported[name], gone[name]) = (present.isEmpty ? nil : present, lives.isEmpty ? nil : lives)
   }
@@ -109,7 +120,7 @@ struct Successions: Sendable {
   private mutating func copy(_ service: Service, as name: ServiceName) -> [ExportedEndpoint] {
     let byTarget = Dictionary(service.endpoints.map { ($0.target, $0) }) { first, _ in first }
     var found: [IPAddress: ExportedEndpoint] = [:]
-    for written in service.inherited where gone[name]?[written.address] != nil {
+    for written in service.inherited where gone[name]?[written.address]?.isNamed == false {
       guard var successor = byTarget[written.target] else { continue }
       gone[name]?[written.address]?.target = written.target
       gone[name]?[written.address]?.wasReady = false
@@ -124,7 +135,7 @@ struct Successions: Sendable {
   private mutating func assign(_ service: Service, as name: ServiceName) -> [ExportedEndpoint] {
     let withdrawn = Set(service.withdrawn.map(\.address))
     let called = (gone[name] ?? [:]).filter { address, life in
-      life.isCalled && !(life.wasReady && withdrawn.contains(address))
+      life.isCalled && !life.isNamed && !(life.wasReady && withdrawn.contains(address))
     }.sorted { $0.key < $1.key }
     guard !called.isEmpty, let export = service.export, export.type != .headless else { return [] }
     var ready = Set(export.endpoints.filter(\.ready).map(\.address))

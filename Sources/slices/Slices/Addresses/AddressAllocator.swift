@@ -37,10 +37,13 @@ public struct AddressAllocator: Hashable, Sendable {
       }
     }
 
-    /// The namespace of an endpoint.
-    var namespace: String? {
-      if case .endpoint(let service, _) = self { service.namespace } else { nil }
+    /// The service of an endpoint.
+    var owner: ServiceName? {
+      if case .endpoint(let service, _) = self { service } else { nil }
     }
+
+    /// The namespace of an endpoint.
+    var namespace: String? { owner?.namespace }
 
     /// True for an endpoint that is known by its hostname, and not by its real address.
     var isNamed: Bool {
@@ -63,8 +66,10 @@ public struct AddressAllocator: Hashable, Sendable {
   private var share: Int?
   /// The namespace that gets no address until a smaller one has got those that it has released.
   public private(set) var paused: String?
-  /// The namespaces of the released addresses that nodes still serve. In another namespace, their clients would reach the wrong Pod.
-  private var withdrawn: [IPAddress: String] = [:]
+  /// The services of the released addresses that clients may still call. In another service, they would reach the wrong Pod.
+  private var withdrawn: [IPAddress: ServiceName] = [:]
+  /// Those of `withdrawn` that do not become free until a lagging member has caught up.
+  private var retained: Set<IPAddress> = []
   /// The last keys of released addresses that clients may still use. Other keys get such an address only in a full block.
   private var released: [IPAddress: Key] = [:]
   /// The endpoints with a hostname that are gone. Their addresses stay in `released`, for the Pods that replace them.
@@ -157,7 +162,7 @@ public struct AddressAllocator: Hashable, Sendable {
   /// The key's address, allotted now where it has none; `nil` if the blocks are full.
   public mutating func address(for key: Key) -> IPAddress? {
     if let address = allocations[key] { return address }
-    guard hasRoom(for: key.namespace) else { return nil }
+    guard hasRoom(for: key.owner) else { return nil }
     if let last = absent.removeValue(forKey: key)?.address, holders[last] == nil {
       assign(last, to: key)
       return last
@@ -180,7 +185,7 @@ public struct AddressAllocator: Hashable, Sendable {
         for step in 1...count {
           let place = first + (offset + step) % count
           if let address = block.address(at: UInt128(place)), let last = released[address],
-            last != key, !takesReleased || isBarred(address, for: key.namespace)
+            last != key, !takesReleased || isBarred(address, for: key.owner)
           {
             continue
           }
@@ -204,15 +209,16 @@ public struct AddressAllocator: Hashable, Sendable {
     if let namespace = key.namespace { held[namespace, default: 0] += 1 }
   }
 
-  private func isBarred(_ address: IPAddress, for namespace: String?) -> Bool {
-    namespace != nil && withdrawn[address] ?? namespace != namespace
+  private func isBarred(_ address: IPAddress, for service: ServiceName?) -> Bool {
+    service != nil && withdrawn[address] ?? service != service
   }
 
-  /// Returns true if another endpoint of a namespace, or another node (`nil`), gets an address now.
-  public func hasRoom(for namespace: String?) -> Bool {
-    guard let namespace else { return free > 0 }
+  /// Returns true if another endpoint of a service, or another node (`nil`), gets an address now.
+  public func hasRoom(for service: ServiceName?) -> Bool {
+    guard let service else { return free > 0 }
+    let namespace = service.namespace
     guard namespace != paused, held[namespace, default: 0] < share ?? .max else { return false }
-    return free > withdrawn.count || free > withdrawn.values.count { $0 != namespace }
+    return free > withdrawn.count || free > withdrawn.values.count { $0 != service }
   }
 
   /// Limits the largest namespaces if not all endpoints fit, and releases as many of their addresses as the others wait for.
@@ -239,8 +245,12 @@ public struct AddressAllocator: Hashable, Sendable {
   }
 
   /// A namespace that keeps replacing its endpoints would otherwise keep all free addresses withdrawn.
+  /// Retained addresses do not count, because a pause would not free them.
   private mutating func pauseLargest(for demands: [String: Int]) {
-    let own = withdrawn.values.reduce(into: [String: Int]()) { $0[$1, default: 0] += 1 }
+    var own: [String: Int] = [:]
+    for (address, service) in withdrawn where !retained.contains(address) {
+      own[service.namespace, default: 0] += 1
+    }
     paused = nil
     guard let (size, name) = own.map({ ($0.value + held[$0.key, default: 0], $0.key) }).max(by: <)
     else { return }
@@ -272,7 +282,7 @@ public struct AddressAllocator: Hashable, Sendable {
 
   private mutating func withdraw(_ key: Key) {
     if let address = allocations[key] {
-      (released[address], withdrawn[address]) = (key, key.namespace)
+      (released[address], withdrawn[address]) = (key, key.owner)
     }
     release(key)
   }
@@ -295,7 +305,7 @@ public struct AddressAllocator: Hashable, Sendable {
   public mutating func reserve(_ address: IPAddress, for key: Key) {
     guard isUsable(address), released[address] == nil else { return }
     released[address] = key
-    if holders[address] == nil { withdrawn[address] = key.namespace }
+    if holders[address] == nil { withdrawn[address] = key.owner }
     if key.isNamed, allocations[key] == nil {
       absent[key] = Absence(address: address, order: nextOrder)
     }
@@ -330,9 +340,9 @@ public struct AddressAllocator: Hashable, Sendable {
     }
   }
 
-  /// Lets other namespaces have the released addresses of a full block, except those that nodes still serve.
-  public mutating func endWithdrawals(except isServed: (IPAddress) -> Bool) {
-    withdrawn = withdrawn.filter { isUsable($0.key) && isServed($0.key) }
+  /// Marks the released addresses that a lagging member calls.
+  public mutating func retainReleased(where isCalled: (IPAddress) -> Bool) {
+    retained = Set(withdrawn.keys.filter(isCalled))
   }
 
   /// Lets any key have the addresses that `releaseEndpoints` gave up, except those that are still in use, and those of
@@ -345,7 +355,7 @@ public struct AddressAllocator: Hashable, Sendable {
       }
       for (key, _) in oldest.prefix(surplus) { absent[key] = nil }
     }
-    endWithdrawals(except: isInUse)
+    withdrawn = withdrawn.filter { isUsable($0.key) && isInUse($0.key) }
     released = released.filter { [absent] in isInUse($0.key) || absent[$0.value]?.address == $0.key
     }
   }
