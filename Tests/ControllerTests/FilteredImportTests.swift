@@ -43,6 +43,25 @@ import Testing
     #expect(service?.export(of: "b")?.endpoints.map(\.isTerminating) == [false])
   }
 
+  /// After a long wait, the exporter may have ceased to serve the old address.
+  @Test(arguments: [(1, false), (8, true)])
+  mutating func anOldAddressIsNoLastResortOnceTheBetterEndpointsHaveGone(
+    after seconds: Int, isTerminating: Bool
+  ) {
+    func marks() -> [Bool]? {
+      let service = world.pass().plan?.viewOfClients.slices["blue"]?.service(World.db)
+      return service?.export(of: "b")?.endpoints.map(\.isTerminating)
+    }
+    setMode("Enforce")
+    world.pass()
+    world.export(["192.168.0.2"], from: "b")
+    world.report.unfiltered = exported
+    #expect(marks() == [true])
+    for _ in 0..<seconds { world.pass(after: .seconds(1)) }
+    world.export([], from: "c")
+    #expect(marks() == [isTerminating])
+  }
+
   @Test(arguments: [1, 2, 3])
   mutating func clientsGetEachOfSeveralQuickReplacementsAfterItsWait(every seconds: Int) {
     setMode("Enforce")

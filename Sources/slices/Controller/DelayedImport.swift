@@ -8,7 +8,10 @@ internal import Slices
 /// which may be about to exit. If the new one goes too before its time, it takes that place at its time. So an export is
 /// never empty for the wait, and no endpoint stays for longer than one wait.
 struct DelayedImport: Sendable {
-  private(set) var exports: [ServiceExport]
+  /// The exports, with the former endpoints as they were when they went.
+  private var held: [ServiceExport]
+  /// The clusters whose former endpoints count as terminating, so that clients prefer others.
+  private var lastResorts: Set<String> = []
   /// The time at which clients get each new address.
   private var releases: [IPAddress: Instant] = [:]
   /// The time at which each of them came.
@@ -19,15 +22,27 @@ struct DelayedImport: Sendable {
   private var hasBetter = false
 
   /// - Parameter exports: those that clients have now.
-  init(_ exports: [ServiceExport]) { self.exports = exports }
+  init(_ exports: [ServiceExport]) { held = exports }
+
+  var exports: [ServiceExport] {
+    var out = held
+    for index in out.indices where lastResorts.contains(out[index].cluster) {
+      for place in out[index].endpoints.indices where out[index].endpoints[place].ready {
+        out[index].endpoints[place].isTerminating = true
+      }
+    }
+    return out
+  }
 
   /// The time of the next release; `nil` if no address waits.
   var deadline: Instant? { releases.values.min() }
 
-  /// The longest wait, since this peer may just not see the leader's writes. Withdrawn endpoints serve only for
-  /// `SliceView.withdrawalTime`.
+  /// How long clients can rely on a former endpoint. Withdrawn endpoints serve only for `SliceView.withdrawalTime`.
+  private static let keepingTime: Duration = .milliseconds(4_500)
+
+  /// The longest wait, since this peer may just not see the leader's writes.
   private var longestDelay: Duration {
-    nextKept.isEmpty || hasBetter ? .seconds(20) : .milliseconds(4_500)
+    nextKept.isEmpty || hasBetter ? .seconds(20) : Self.keepingTime
   }
 
   /// Lets those of the addresses that still wait do so for longer.
@@ -47,13 +62,13 @@ struct DelayedImport: Sendable {
     inherited: Set<IPAddress>, release: Instant, now: Instant
   ) {
     guard now < release || !releases.isEmpty else { return }
-    let known = Set((previous + exports).flatMap(\.endpoints).map(\.address))
+    let known = Set((previous + held).flatMap(\.endpoints).map(\.address))
     let (earlier, queued) = (exchange(&releases, with: [:]), exchange(&nextKept, with: [:]))
     for address in current.flatMap(\.endpoints).map(\.address) {
       let time = earlier[address] ?? (known.contains(address) ? now : release)
       if now < time, !inherited.contains(address) { releases[address] = time }
     }
-    let given = exchange(&exports, with: [])
+    let (given, marked) = (exchange(&held, with: []), exchange(&lastResorts, with: []))
     hasBetter = (current.flatMap(\.endpoints) + (own?.endpoints ?? [])).contains {
       $0.ready && !$0.isTerminating && $0.health != .failing && releases[$0.address] == nil
     }
@@ -67,12 +82,20 @@ struct DelayedImport: Sendable {
         let waiting = gone.filter { earlier[$0.address, default: now] > now }
         for endpoint in waiting { releases[endpoint.address] = earlier[endpoint.address] }
         nextKept[export.cluster] = waiting
-        export.keep(
-          due.isEmpty ? given.endpoints(of: export.cluster) : due, asTerminating: hasBetter)
+        export.keep(due.isEmpty ? given.endpoints(of: export.cluster) : due)
+        if hasBetter || marked.contains(export.cluster) && ready.contains(where: waitsLong) {
+          lastResorts.insert(export.cluster)
+        }
       }
-      exports.append(export)
+      held.append(export)
     }
     arrivals = releases.keys.reduce(into: [:]) { [arrivals] in $0[$1] = arrivals[$1] ?? now }
+  }
+
+  /// Returns true if the endpoints that an address replaces may cease to serve before its release.
+  private func waitsLong(_ address: IPAddress) -> Bool {
+    guard let arrival = arrivals[address], let release = releases[address] else { return false }
+    return release > arrival + Self.keepingTime
   }
 }
 
@@ -84,10 +107,10 @@ extension [ServiceExport] {
 
 extension ServiceExport {
   /// Lists the ready ones of these endpoints in an export without any. One that has failed counts as terminating.
-  fileprivate mutating func keep(_ former: [ServiceEndpoint], asTerminating: Bool) {
+  fileprivate mutating func keep(_ former: [ServiceEndpoint]) {
     var kept = former.filter(\.ready)
     let failed = Set(endpoints.filter { !$0.isTerminating }.map(\.address))
-    for index in kept.indices where asTerminating || failed.contains(kept[index].address) {
+    for index in kept.indices where failed.contains(kept[index].address) {
       kept[index].isTerminating = true
     }
     let addresses = Set(kept.map(\.address))
