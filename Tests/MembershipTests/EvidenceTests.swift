@@ -489,4 +489,19 @@ import Testing
     }
     #expect(accusers == [bench.core.id])
   }
+
+  /// The other side of a partition has expelled the accuser, and this peer has not learned that yet.
+  @Test func aDeadMemberRefutesWithoutKnowingItsAccuser() {
+    var (bench, other) = (Bench(), Bench())
+    other.core = bench.network.makeCore(5, bootEpoch: 1)
+    other.give(.admitted(bench.network.admitted.filter { $0.id != bench.network.id(3) }))
+    bench.give(from: 3, [.evidence([bench.accusation(of: 5, by: 3)])])
+    bench.wait(.seconds(11))
+    #expect(bench.state(5) == .dead)
+    bench.clear()
+    bench.give(.heard(other.core.id))
+    for (to, messages) in bench.sent where to == other.core.id { other.give(from: 0, messages) }
+    for (to, messages) in other.sent where to == bench.core.id { bench.give(from: 5, messages) }
+    #expect(bench.state(5) == .alive)
+  }
 }

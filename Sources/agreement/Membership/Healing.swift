@@ -1,8 +1,8 @@
 import Base
 
 /// Every few seconds one dead member is pinged and one static seed that no member has is contacted,
-/// for ever: so a partition heals by itself however long it lasted. The ping carries the
-/// accusations; the member, if it is there, refutes them with its answer.
+/// for ever: so a partition heals by itself however long it lasted. The ping carries an
+/// accusation; the member, if it is there, refutes it with its answer.
 extension Membership {
   mutating func heal(_ now: Instant, _ effects: inout [Effect]) {
     let period = configuration.healingPeriod

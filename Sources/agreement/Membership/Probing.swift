@@ -179,7 +179,7 @@ extension Membership {
     _ slot: Int32, sequence: UInt32, _ now: Instant, _ effects: inout [Effect]
   ) {
     var messages: [Message] = []
-    var evidence = Array(proof(against: slot))
+    var evidence = table[slot].state == .dead ? ownProof(against: slot) : proof(against: slot)
     if table[slot].record == nil { evidence.append(.record(record)) }
     let used = evidence.reduce(0) { $0 + $1.size }
     if !broadcasts.isEmpty {

@@ -28,7 +28,21 @@ extension Membership {
     accusations(against: slot).prefix(1).map { .accusation($0) }
   }
 
+  /// The same in this peer's own name, for the member alone. After a partition it may not know the other accusers, if its
+  /// side has expelled them or has not admitted them yet.
+  func ownProof(against slot: Int32) -> [Evidence] {
+    guard let record = table[slot].record else { return [] }
+    let signed = accusations(against: slot).first { $0.accuser == id }
+    return [.accusation(signed ?? ownAccusation(of: record))]
+  }
+
   // MARK: Accusing
+
+  private func ownAccusation(of member: MemberRecord) -> Accusation {
+    Accusation(
+      subject: member.subject, incarnation: member.incarnation, accuser: id,
+      clusterSet: identity.clusterSet, signer: identity.signer)
+  }
 
   /// Signs and spreads an accusation of a member that did not answer.
   mutating func accuse(_ slot: Int32, _ now: Instant, _ effects: inout [Effect]) {
@@ -37,9 +51,7 @@ extension Membership {
     guard earlier.count < configuration.accusersForMinimum,
       !earlier.contains(where: { $0.accuser == id })
     else { return }
-    let accusation = Accusation(
-      subject: subject.subject, incarnation: subject.incarnation, accuser: id,
-      clusterSet: identity.clusterSet, signer: identity.signer)
+    let accusation = ownAccusation(of: subject)
     suspect(slot, because: accusation, now: now, &effects)
     // Those who will confirm or refute hear it first.
     let message = [Message.evidence([.accusation(accusation)])]
@@ -220,10 +232,7 @@ extension Membership {
         if !isDead { schedule(index, now: now) }
       } else if isDead, let record = table[slot].record {
         // We did not hear of it either; and if it is there, our word it can refute.
-        let own = Accusation(
-          subject: record.subject, incarnation: record.incarnation, accuser: id,
-          clusterSet: identity.clusterSet, signer: identity.signer)
-        cases[index].accusations = [own]
+        cases[index].accusations = [ownAccusation(of: record)]
       } else {
         closeCase(of: slot)
         setState(slot, isDegraded(slot) ? .degraded : .alive, record: nil, now: now, &effects)
