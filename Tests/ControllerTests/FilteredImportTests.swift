@@ -60,6 +60,8 @@ import Testing
     for _ in 0..<seconds { world.pass(after: .seconds(1)) }
     world.export([], from: "c")
     #expect(marks() == [isTerminating])
+    world.export(["192.168.0.3"], from: "b")
+    #expect(marks() == [isTerminating])
   }
 
   @Test(arguments: [1, 2, 3])

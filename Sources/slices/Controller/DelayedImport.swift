@@ -83,7 +83,8 @@ struct DelayedImport: Sendable {
         for endpoint in waiting { releases[endpoint.address] = earlier[endpoint.address] }
         nextKept[export.cluster] = waiting
         export.keep(due.isEmpty ? given.endpoints(of: export.cluster) : due)
-        if hasBetter || marked.contains(export.cluster) && ready.contains(where: waitsLong) {
+        let isOld = ready.union(waiting.map(\.address)).contains(where: waitsLong)
+        if hasBetter || marked.contains(export.cluster) && isOld {
           lastResorts.insert(export.cluster)
         }
       }
