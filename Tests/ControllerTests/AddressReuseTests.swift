@@ -34,7 +34,7 @@ import Testing
   private mutating func export(_ services: LocalService...) {
     world.local.services = LocalServices(services: services)
     world.advance(.seconds(1))
-    world.apply(world.publish().writes)
+    world.publish()
   }
 
   /// Runs only the passes that the controller begins by itself.
@@ -83,13 +83,52 @@ import Testing
     #expect(addresses(of: other).count == 45)
   }
 
+  @Test mutating func aPodThatReturnsLeavesItsAddressToTheClientsOfAnotherService() {
+    export(service("web/db", 1..<2, isNamed: true), service("ads/tracker", 100..<145))
+    let former = addresses(of: "web/db")
+    export(service("ads/tracker", 100..<145))
+    wait(30)
+    export(service("web/shop", 2..<3), service("ads/tracker", 100..<145))
+    #expect(addresses(of: "web/shop") == former)
+    export(service("web/shop", 2..<3), service("ads/tracker", 100..<140))
+    wait(30)
+    export(service("web/db", 1..<2, isNamed: true), service("ads/tracker", 100..<140))
+    #expect(addresses(of: "web/db").count == 1 && addresses(of: "web/db") != former)
+  }
+
+  @Test mutating func anAddressStaysWithItsServiceAfterANodeHadIt() {
+    export(service("web/shop", 1..<2), service("ads/tracker", 100..<145))
+    let known = addresses(of: "web/shop")
+    setLag(true)
+    export(service("ads/tracker", 100..<145))
+    world.local.nodes = ["n1": [:]]
+    let taken = world.publish().plan?.allocators["teams"]?.allocations[.node("n1")]
+    #expect(taken == known.first)
+    wait(30)
+    world.local.nodes = [:]
+    export(service("ads/tracker", 100..<146))
+    wait(30)
+    #expect(addresses(of: "ads/tracker").isDisjoint(with: known))
+    export(service("web/shop", 2..<3), service("ads/tracker", 100..<145))
+    #expect(addresses(of: "web/shop") == known)
+  }
+
+  @Test mutating func aRolloutLeavesTheHeadroomToOthers() {
+    export(service("ads/tracker", 1..<26))
+    setLag(true)
+    for first in UInt32(2)...26 { export(service("ads/tracker", first..<first + 25)) }
+    export(service("ads/tracker", 26..<51), service("web/shop", 200..<202))
+    #expect(addresses(of: "ads/tracker").count == 25 && addresses(of: "web/shop").count == 2)
+    let use = world.pass().plan?.addressUse.first { $0.slice == "teams" }
+    #expect(use?.needed == 46)
+  }
+
   @Test mutating func aServiceReplacesItsEndpointsWhileAnotherWaitsForItsAddresses() {
     export(service("ads/tracker", 1..<47))
     setLag(true)
     export(service("ads/tracker", 1..<47), service("web/shop", 200..<210))
     wait(30)
     export(service("ads/tracker", 101..<131), service("web/shop", 200..<210))
-    wait(2)
     #expect(addresses(of: "ads/tracker").count == 30 && addresses(of: "web/shop").isEmpty)
     setLag(false)
     wait(65)

@@ -69,8 +69,8 @@ struct ExportLedger: Sendable {
   private var unfit: [ServiceName: Set<IPAddress>] = [:]
   private var health = HealthLedger()
   private var successions = Successions()
-  /// The time at which the next successors can end.
-  private var caughtUp = Instant.distantFuture
+  /// The time at which the next successor or reserved address can end.
+  private var nextRelease = Instant.distantFuture
 
   init(cluster: String, allocators: [String: AddressAllocator]) {
     self.cluster = cluster
@@ -84,7 +84,7 @@ struct ExportLedger: Sendable {
   var succeededAddresses: Set<IPAddress> { successions.addresses }
 
   /// The time at which the next withdrawn endpoint stops being served.
-  var nextDeadline: Instant { withdrawals.values.map(\.end).reduce(min(caughtUp, retryAt), min) }
+  var nextDeadline: Instant { withdrawals.values.map(\.end).reduce(min(nextRelease, retryAt), min) }
 
   /// The time at which old Pods have to be published as terminating, the health of an endpoint changes, or an alias is free.
   var nextPublication: Instant {
@@ -105,7 +105,8 @@ struct ExportLedger: Sendable {
         slice.network?.overlay != SliceOverlay.none
       else { return nil }
       return AddressUse(
-        .addresses, of: name, needed: allocator.allocations.count + waiting[name, default: 0],
+        .addresses, of: name,
+        needed: allocator.allocations.count + allocator.retainedCount + waiting[name, default: 0],
         limit: allocator.capacity)
     }
   }
@@ -160,15 +161,14 @@ struct ExportLedger: Sendable {
     touched.formUnion(endWithdrawals(view, now: now))
     let withdrawn = Dictionary(grouping: withdrawals.values.map(\.endpoint), by: \.service)
     touched.formUnion(passOn(touched, withdrawn, lagging, observation, now: now))
-    let (succeeded, reserved, called) = (
-      successions.addresses, successions.reserved, successions.called
-    )
+    let (succeeded, reserved) = (successions.addresses, successions.reserved)
     for service in touched {
       let all =
         (entries[service]?.endpoints ?? []) + (successions.endpoints[service] ?? [])
         + (withdrawn[service] ?? []).filter { !succeeded.contains($0.address) }
       endpoints[service] = all.isEmpty ? nil : all.sorted { $0.address < $1.address }
     }
+    let moments = lagging.moments
     for slice in allocators.keys.sorted() {
       let prefix = view.slices[slice]?.network?.ipv6Cidr
       func forms(_ address: IPAddress) -> [IPAddress] {
@@ -177,16 +177,14 @@ struct ExportLedger: Sendable {
       allocators[slice]?.forgetReleased { [withdrawals] in
         forms($0).contains { withdrawals[$0] != nil || reserved.contains($0) }
       }
-      allocators[slice]?.retainReleased { forms($0).contains(where: called.contains) }
+      let called = successions.addresses(in: slice, knownAt: moments[slice] ?? []).map {
+        (view.slices[slice]?.network?.allocated($0.address) ?? $0.address, $0.service)
+      }
+      allocators[slice]?.retain(Dictionary(called, uniquingKeysWith: min))
     }
     let isPaused = !unplaced.isEmpty && allocators.values.contains { $0.paused != nil }
-    if isPaused || unplaced.keys.contains(where: hasRoom) {
-      retryAt = now + Self.retryDelay
-    } else if !unplaced.isEmpty, !reserved.isEmpty {
-      retryAt = min(successions.nextRelease(after: now), lagging.nextDeadline)
-    } else {
-      retryAt = .distantFuture
-    }
+    retryAt =
+      isPaused || unplaced.keys.contains(where: hasRoom) ? now + Self.retryDelay : .distantFuture
     uncompared.formUnion(local.compared)
     return .only(touched)
   }
@@ -314,12 +312,13 @@ struct ExportLedger: Sendable {
         stillServing: entry?.stillServing ?? [],
         failing: Set((published?.endpoints ?? []).filter { $0.health == .failing }.map(\.address)),
         withdrawn: withdrawn[name] ?? [], inherited: inherited?[name] ?? [])
-    } isFree: { address, name in
-      guard let slice = view.slices[name], let network = slice.network else { return false }
-      return isInOwnBlock(address, of: slice)
-        && allocators[name]?.holder(of: network.allocated(address)) == nil
+    } use: { address, name in
+      guard let slice = view.slices[name], let network = slice.network,
+        isInOwnBlock(address, of: slice)
+      else { return .foreign }
+      return allocators[name]?.holder(of: network.allocated(address)) == nil ? .free : .held
     }
-    (successions, caughtUp) = (next, next.endpoints.isEmpty ? .distantFuture : lagging.nextDeadline)
+    (successions, nextRelease) = (next, next.nextRelease(after: now, lagEnd: lagging.nextDeadline))
     return out
   }
 

@@ -21,6 +21,15 @@ struct Successions: Sendable {
     var inherited: [ExportedEndpoint]
   }
 
+  /// The present use of an address whose endpoint has gone.
+  enum Use {
+    case free
+    /// A node, or an endpoint of the other IP family, has it. It has no successor meanwhile, and stays `reserved`.
+    case held
+    /// It is no longer in this cluster's blocks.
+    case foreign
+  }
+
   /// The time in which a member that begins to lag may know an address.
   private struct Life: Sendable {
     var slice: String
@@ -34,6 +43,13 @@ struct Successions: Sendable {
     /// True if it left while it was ready. It then keeps its address for the time of a withdrawal, for all other clients.
     var wasReady = true
     var isCalled = false
+    var isFree = true
+
+    var needsSuccessor: Bool { isCalled && isFree && !isNamed }
+
+    func includes(any moments: Set<Instant>) -> Bool {
+      moments.contains { start <= $0 && $0 <= end }
+    }
   }
 
   /// The successors under the addresses that they have taken over.
@@ -45,12 +61,22 @@ struct Successions: Sendable {
   var addresses: Set<IPAddress> { Set(endpoints.values.joined().map(\.address)) }
   /// The addresses of gone endpoints that a member may call, also one whose lag is not known yet. No other service gets them.
   var reserved: Set<IPAddress> { Set(gone.values.flatMap(\.keys)) }
-  /// Those of `reserved` that a member with a known lag may call.
-  var called: Set<IPAddress> { Set(gone.values.joined().filter(\.value.isCalled).map(\.key)) }
 
-  /// Returns the time at which the next address that is not `called` ceases to be `reserved`.
-  func nextRelease(after now: Instant) -> Instant {
-    gone.values.flatMap(\.values).filter { !$0.isCalled && now < $0.end }.map(\.end).min()
+  /// Returns the addresses, exported or gone, that a member may have known at one of these moments.
+  func addresses(in slice: String, knownAt moments: Set<Instant>) -> [(
+    address: IPAddress, service: ServiceName
+  )] {
+    guard !moments.isEmpty else { return [] }
+    return [exported, gone].joined().flatMap { name, lives in
+      lives.filter { $1.slice == slice && $1.includes(any: moments) }.map { ($0.key, name) }
+    }
+  }
+
+  /// Returns the time at which the next address can cease to be `reserved`.
+  ///
+  /// - Parameter lagEnd: the time at which the next member has caught up.
+  func nextRelease(after now: Instant, lagEnd: Instant) -> Instant {
+    gone.values.flatMap(\.values).map { $0.isCalled ? lagEnd : $0.end }.filter { now < $0 }.min()
       ?? .distantFuture
   }
 
@@ -58,11 +84,11 @@ struct Successions: Sendable {
   ///   - changed: the services whose state may have changed.
   ///   - moments: see `LaggingMembers.moments`.
   ///   - isFollowing: true if services have `inherited` endpoints.
-  ///   - isFree: whether an address in a slice is this cluster's, and has no other use.
+  ///   - use: returns the use of an address in a slice.
   /// - Returns: the services whose `endpoints` have changed.
   mutating func update(
     _ changed: Set<ServiceName>, moments: [String: Set<Instant>], isFollowing: Bool, now: Instant,
-    service: (ServiceName) -> Service, isFree: (IPAddress, String) -> Bool
+    service: (ServiceName) -> Service, use: (IPAddress, String) -> Use
   ) -> Set<ServiceName> {
     for name in changed { follow(service(name), as: name, now: now) }
     var examined = changed
@@ -73,13 +99,13 @@ struct Successions: Sendable {
     for (name, lives) in gone {
       let kept = lives.compactMap { address, life -> (IPAddress, Life)? in
         var life = life
-        life.isCalled = moments[life.slice]?.contains { life.start <= $0 && $0 <= life.end } == true
-        return (life.isCalled || now < life.end || copied.contains(address))
-          && isFree(address, life.slice)
+        let use = use(address, life.slice)
+        (life.isCalled, life.isFree) = (life.includes(any: moments[life.slice] ?? []), use == .free)
+        return (life.isCalled || now < life.end || copied.contains(address)) && use != .foreign
           ? (address, life) : nil
       }
-      let called = Set(kept.filter(\.1.isCalled).map(\.0))
-      if called != Set(lives.filter(\.value.isCalled).keys) { examined.insert(name) }
+      let called = Set(kept.filter(\.1.needsSuccessor).map(\.0))
+      if called != Set(lives.filter(\.value.needsSuccessor).keys) { examined.insert(name) }
       gone[name] = kept.isEmpty ? nil : Dictionary(uniqueKeysWithValues: kept)
     }
     return examined.filter { name in
@@ -120,8 +146,10 @@ struct Successions: Sendable {
   private mutating func copy(_ service: Service, as name: ServiceName) -> [ExportedEndpoint] {
     let byTarget = Dictionary(service.endpoints.map { ($0.target, $0) }) { first, _ in first }
     var found: [IPAddress: ExportedEndpoint] = [:]
-    for written in service.inherited where gone[name]?[written.address]?.isNamed == false {
-      guard var successor = byTarget[written.target] else { continue }
+    for written in service.inherited {
+      guard let life = gone[name]?[written.address], life.isFree, !life.isNamed,
+        var successor = byTarget[written.target]
+      else { continue }
       gone[name]?[written.address]?.target = written.target
       gone[name]?[written.address]?.wasReady = false
       (successor.address, successor.hostname) = (written.address, "")
@@ -135,7 +163,7 @@ struct Successions: Sendable {
   private mutating func assign(_ service: Service, as name: ServiceName) -> [ExportedEndpoint] {
     let withdrawn = Set(service.withdrawn.map(\.address))
     let called = (gone[name] ?? [:]).filter { address, life in
-      life.isCalled && !life.isNamed && !(life.wasReady && withdrawn.contains(address))
+      life.needsSuccessor && !(life.wasReady && withdrawn.contains(address))
     }.sorted { $0.key < $1.key }
     guard !called.isEmpty, let export = service.export, export.type != .headless else { return [] }
     var ready = Set(export.endpoints.filter(\.ready).map(\.address))

@@ -68,8 +68,8 @@ public struct AddressAllocator: Hashable, Sendable {
   public private(set) var paused: String?
   /// The services of the released addresses that clients may still call. In another service, they would reach the wrong Pod.
   private var withdrawn: [IPAddress: ServiceName] = [:]
-  /// Those of `withdrawn` that do not become free until a lagging member has caught up.
-  private var retained: Set<IPAddress> = []
+  /// The addresses that a lagging member calls, with their services. Once released, they stay `withdrawn` until it has caught up.
+  private var retained: [IPAddress: ServiceName] = [:]
   /// The last keys of released addresses that clients may still use. Other keys get such an address only in a full block.
   private var released: [IPAddress: Key] = [:]
   /// The endpoints with a hostname that are gone. Their addresses stay in `released`, for the Pods that replace them.
@@ -148,6 +148,9 @@ public struct AddressAllocator: Hashable, Sendable {
     min(Int(clamping: range.count) * (1 + furtherBlocks.count), Self.allocationLimit)
   }
 
+  /// The number of addresses without a key that wait for a lagging member.
+  public var retainedCount: Int { retained.keys.count { holders[$0] == nil } }
+
   /// How many more keys fit.
   public var free: Int { capacity - allocations.count }
 
@@ -163,9 +166,12 @@ public struct AddressAllocator: Hashable, Sendable {
   public mutating func address(for key: Key) -> IPAddress? {
     if let address = allocations[key] { return address }
     guard hasRoom(for: key.owner) else { return nil }
-    if let last = absent.removeValue(forKey: key)?.address, holders[last] == nil {
-      assign(last, to: key)
-      return last
+    let last = absent.removeValue(forKey: key)?.address
+    if let address = last ?? recycled(for: key), holders[address] == nil,
+      !isBarred(address, for: key.owner)
+    {
+      assign(address, to: key)
+      return address
     }
     let seed = StableHash.of(key.description)
     let (first, count) = range
@@ -194,6 +200,15 @@ public struct AddressAllocator: Hashable, Sendable {
       }
     }
     return nil
+  }
+
+  /// Returns a retained address of the key's service if only the headroom is left, which other services need.
+  /// This comes late because the lagging member's calls fail until the new endpoint is ready.
+  private func recycled(for key: Key) -> IPAddress? {
+    guard let service = key.owner, free - withdrawn.count <= max(1, capacity / Self.headroom)
+    else { return nil }
+    return retained.keys.lazy.filter { withdrawn[$0] == service && released[$0]?.isNamed != true }
+      .min()
   }
 
   private mutating func claim(_ offset: UInt64, in block: IPPrefix, for key: Key) -> IPAddress? {
@@ -248,7 +263,7 @@ public struct AddressAllocator: Hashable, Sendable {
   /// Retained addresses do not count, because a pause would not free them.
   private mutating func pauseLargest(for demands: [String: Int]) {
     var own: [String: Int] = [:]
-    for (address, service) in withdrawn where !retained.contains(address) {
+    for (address, service) in withdrawn where retained[address] == nil {
       own[service.namespace, default: 0] += 1
     }
     paused = nil
@@ -316,6 +331,8 @@ public struct AddressAllocator: Hashable, Sendable {
   public mutating func release(_ key: Key) {
     guard let address = allocations.removeValue(forKey: key) else { return }
     holders[address] = nil
+    // A node takes any address of a full block.
+    if let service = retained[address], isUsable(address) { withdrawn[address] = service }
     if let namespace = key.namespace {
       held[namespace] = held[namespace].flatMap { $0 > 1 ? $0 - 1 : nil }
     }
@@ -340,10 +357,8 @@ public struct AddressAllocator: Hashable, Sendable {
     }
   }
 
-  /// Marks the released addresses that a lagging member calls.
-  public mutating func retainReleased(where isCalled: (IPAddress) -> Bool) {
-    retained = Set(withdrawn.keys.filter(isCalled))
-  }
+  /// Sets the addresses that a lagging member calls, in use or released, with their services.
+  public mutating func retain(_ called: [IPAddress: ServiceName]) { retained = called }
 
   /// Lets any key have the addresses that `releaseEndpoints` gave up, except those that are still in use, and those of
   /// the latest endpoints with a hostname.
