@@ -120,9 +120,9 @@ final class SpreadInvariants {
         if deployment.replicas > most {
           violate("27: \(name) grows from \(replicas) to \(deployment.replicas) for a bad version")
         }
-        // A version whose Pod finds no room cannot be told from a good one, for which 26 demands a place.
+        // Such a version looks like a good one without room, for which 26 demands a place.
         let mayFreeOne =
-          (flaw == .unschedulable || deployment.room <= ready)
+          flaw == .unschedulable
           && deployments.map(\.ready).reduce(0, +) >= rehearsal.entry.replicas
         let cost = max(deployment.wanted.strategy.unavailable(of: replicas), mayFreeOne ? 1 : 0)
         if deployment.ready < ready - cost {
