@@ -10,8 +10,10 @@ import Testing
 
   init() throws {
     world = try World()
+    var network = SliceNetwork(cidr: IPPrefix("10.12.0.0/25"), maxClusters: 2)
+    network.ipv6Cidr = IPPrefix("fd12::/96")
     let manifest = SliceManifest(
-      name: "teams", network: SliceNetwork(cidr: IPPrefix("10.12.0.0/25"), maxClusters: 2),
+      name: "teams", network: network,
       members: ["a", "b"].map { SliceMember(cluster: $0, namespaces: ["ads", "web"]) })
     world.apply(try SlicePlan(applying: manifest, to: world.registers).writes)
     world.local.tunnels = TunnelStates(answering: ["teams": ["b"]])
@@ -52,6 +54,10 @@ import Testing
   private mutating func setLag(_ isLagging: Bool) {
     world.withoutAPIServer = isLagging ? ["b"] : []
     world.pass()
+  }
+
+  private mutating func planned() -> [ExportedEndpoint] {
+    Array((world.pass().plan?.endpoints ?? [:]).values.joined())
   }
 
   private func addresses(of name: String) -> Set<IPAddress> {
@@ -111,6 +117,98 @@ import Testing
     #expect(addresses(of: "ads/tracker").isDisjoint(with: known))
     export(service("web/shop", 2..<3), service("ads/tracker", 100..<145))
     #expect(addresses(of: "web/shop") == known)
+  }
+
+  @Test mutating func anAddressWaitsAlsoIfANodeHadItForAMoment() {
+    export(service("web/shop", 1..<2), service("ads/tracker", 100..<145))
+    let known = addresses(of: "web/shop")
+    export(service("ads/tracker", 100..<145))
+    world.local.nodes = ["n1": [:]]
+    #expect(world.publish().plan?.allocators["teams"]?.allocations[.node("n1")] == known.first)
+    world.local.nodes = [:]
+    export(service("ads/tracker", 100..<146))
+    wait(12)
+    #expect(addresses(of: "ads/tracker").isDisjoint(with: known))
+    wait(4)
+    #expect(addresses(of: "ads/tracker").isSuperset(of: known))
+  }
+
+  /// A leader of an earlier release passes an address on at once.
+  @Test mutating func anAdoptedAddressHasNoSuccessorInItsFormerService() throws {
+    export(service("web/shop", 1..<3), service("web/cart", 10..<11))
+    var served = planned()
+    let index = try #require(served.firstIndex { $0.target == IPAddress(v4: 0xc0a8_0002) })
+    served[index].service = ServiceName(namespace: "web", name: "cart")
+    served[index].target = IPAddress(v4: 0xc0a8_000b)
+    world.local.inheritedEndpoints = Dictionary(grouping: served, by: \.service)
+    export(service("web/shop", 1..<2), service("web/cart", 10..<12))
+    world.local.inheritedEndpoints = nil
+    setLag(true)
+    export(service("web/shop", 1..<2), service("web/cart", 10..<11))
+    for _ in 0..<2 {
+      let found = planned().filter { $0.address == served[index].address }
+      #expect(found.map(\.service) == [served[index].service])
+      wait(30)
+    }
+  }
+
+  @Test mutating func anAddressThatAFollowerGivesUpStaysWithItsService() throws {
+    var allocator = AddressAllocator(block: try #require(IPPrefix("10.12.0.0/26")))
+    let (shop, cart) = (service("web/shop", 0..<0).service, service("web/cart", 0..<0).service)
+    let first = allocator.address(for: .endpoint(shop, "192.168.0.1"))
+    let called = try #require(first)
+    allocator.retain([called: shop])
+    allocator.release(.endpoint(shop, "192.168.0.1"))
+    let others = (0..<45).compactMap { allocator.address(for: .endpoint(cart, "192.168.1.\($0)")) }
+    #expect(others.count == 45 && !others.contains(called))
+  }
+
+  @Test mutating func aRolloutKeepsTheFamilyOfEachAddress() {
+    func shop(_ pods: Range<UInt32>) -> LocalService {
+      var out = service("web/shop", pods)
+      out.endpoints += pods.compactMap { IPAddress("fd00::\($0)") }.map { .init(address: $0) }
+      return out
+    }
+    export(shop(1..<16))
+    let known = addresses(of: "web/shop")
+    setLag(true)
+    for first in UInt32(2)...16 { export(shop(first..<first + 15)) }
+    wait(30)
+    #expect(known.count == 30)
+    #expect(known.subtracting(planned().map(\.address)).isEmpty)
+  }
+
+  /// Pods and nodes come and go at random in a full block, and a lag begins at some time.
+  @Test(arguments: UInt64(1)...6) mutating func noAddressReachesAnotherService(seed: UInt64) {
+    var random = SeededGenerator(seed: seed)
+    let names = ["web/shop", "web/cart", "ads/tracker"]
+    var pods = names.indices.map { UInt32($0 * 1000)..<UInt32($0 * 1000 + 15) }
+    var claims: [IPAddress: (service: ServiceName, end: Instant)] = [:]
+    let lagStart = Int.random(in: 10..<40, using: &random)
+    for step in 0..<60 {
+      let index = Int.random(in: names.indices, using: &random)
+      let first = pods[index].lowerBound + .random(in: 0...2, using: &random)
+      pods[index] = first..<first + .random(in: 13...18, using: &random)
+      world.local.nodes = Bool.random(using: &random) ? ["n\(step)": [:]] : [:]
+      world.local.services = LocalServices(services: zip(names, pods).map { service($0, $1) })
+      world.advance(.seconds(1))
+      world.publish()
+      let served = planned()
+      #expect(served.count > 30 && Set(served.map(\.address)).count == served.count)
+      let now = world.now.instant
+      for endpoint in served {
+        guard let claim = claims[endpoint.address], now < claim.end else { continue }
+        #expect(claim.service == endpoint.service, "step \(step): \(endpoint.address)")
+      }
+      for export in ClustersetView(world.registers).slices["teams"]?.exports ?? [] {
+        for address in export.endpoints.map(\.address) {
+          claims[address] = (export.service, max(claims[address]?.end ?? now, now + .seconds(15)))
+        }
+      }
+      guard step == lagStart else { continue }
+      setLag(true)
+      claims = claims.filter { now < $1.end }.mapValues { ($0.service, .distantFuture) }
+    }
   }
 
   @Test mutating func aRolloutLeavesTheHeadroomToOthers() {

@@ -312,11 +312,15 @@ struct ExportLedger: Sendable {
         stillServing: entry?.stillServing ?? [],
         failing: Set((published?.endpoints ?? []).filter { $0.health == .failing }.map(\.address)),
         withdrawn: withdrawn[name] ?? [], inherited: inherited?[name] ?? [])
-    } use: { address, name in
+    } use: { service, address, name in
       guard let slice = view.slices[name], let network = slice.network,
         isInOwnBlock(address, of: slice)
       else { return .foreign }
-      return allocators[name]?.holder(of: network.allocated(address)) == nil ? .free : .held
+      switch allocators[name]?.holder(of: network.allocated(address)) {
+      case nil: return .free
+      case .endpoint(let holder, _) where holder != service: return .foreign
+      default: return .held
+      }
     }
     (successions, nextRelease) = (next, next.nextRelease(after: now, lagEnd: lagging.nextDeadline))
     return out

@@ -26,7 +26,7 @@ struct Successions: Sendable {
     case free
     /// A node, or an endpoint of the other IP family, has it. It has no successor meanwhile, and stays `reserved`.
     case held
-    /// It is no longer in this cluster's blocks.
+    /// Another service has it, or it is no longer in this cluster's blocks.
     case foreign
   }
 
@@ -84,11 +84,11 @@ struct Successions: Sendable {
   ///   - changed: the services whose state may have changed.
   ///   - moments: see `LaggingMembers.moments`.
   ///   - isFollowing: true if services have `inherited` endpoints.
-  ///   - use: returns the use of an address in a slice.
+  ///   - use: returns the use of a service's former address in a slice.
   /// - Returns: the services whose `endpoints` have changed.
   mutating func update(
     _ changed: Set<ServiceName>, moments: [String: Set<Instant>], isFollowing: Bool, now: Instant,
-    service: (ServiceName) -> Service, use: (IPAddress, String) -> Use
+    service: (ServiceName) -> Service, use: (ServiceName, IPAddress, String) -> Use
   ) -> Set<ServiceName> {
     for name in changed { follow(service(name), as: name, now: now) }
     var examined = changed
@@ -99,7 +99,7 @@ struct Successions: Sendable {
     for (name, lives) in gone {
       let kept = lives.compactMap { address, life -> (IPAddress, Life)? in
         var life = life
-        let use = use(address, life.slice)
+        let use = use(name, address, life.slice)
         (life.isCalled, life.isFree) = (life.includes(any: moments[life.slice] ?? []), use == .free)
         return (life.isCalled || now < life.end || copied.contains(address)) && use != .foreign
           ? (address, life) : nil

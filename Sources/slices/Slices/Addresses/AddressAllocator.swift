@@ -45,11 +45,13 @@ public struct AddressAllocator: Hashable, Sendable {
     /// The namespace of an endpoint.
     var namespace: String? { owner?.namespace }
 
-    /// True for an endpoint that is known by its hostname, and not by its real address.
-    var isNamed: Bool {
-      guard case .endpoint(_, let name) = self else { return false }
-      return IPAddress(name) == nil
+    /// The real address of an endpoint that has no hostname.
+    var target: IPAddress? {
+      if case .endpoint(_, let name) = self { IPAddress(name) } else { nil }
     }
+
+    /// True for an endpoint that is known by its hostname, and not by its real address.
+    var isNamed: Bool { owner != nil && target == nil }
 
     public static func < (a: Key, b: Key) -> Bool { a.description < b.description }
   }
@@ -202,13 +204,14 @@ public struct AddressAllocator: Hashable, Sendable {
     return nil
   }
 
-  /// Returns a retained address of the key's service if only the headroom is left, which other services need.
+  /// Returns a retained address of the key's service and IP family if only the headroom is left, which other services need.
   /// This comes late because the lagging member's calls fail until the new endpoint is ready.
   private func recycled(for key: Key) -> IPAddress? {
-    guard let service = key.owner, free - withdrawn.count <= max(1, capacity / Self.headroom)
+    guard let service = key.owner, free - withdrawn.count <= max(1, capacity / Self.headroom),
+      let family = key.target?.family
     else { return nil }
-    return retained.keys.lazy.filter { withdrawn[$0] == service && released[$0]?.isNamed != true }
-      .min()
+    return retained.keys.lazy
+      .filter { withdrawn[$0] == service && released[$0]?.target?.family == family }.min()
   }
 
   private mutating func claim(_ offset: UInt64, in block: IPPrefix, for key: Key) -> IPAddress? {
@@ -331,8 +334,11 @@ public struct AddressAllocator: Hashable, Sendable {
   public mutating func release(_ key: Key) {
     guard let address = allocations.removeValue(forKey: key) else { return }
     holders[address] = nil
-    // A node takes any address of a full block.
-    if let service = retained[address], isUsable(address) { withdrawn[address] = service }
+    // A node takes any address of a full block, and gives it back to the service that had it.
+    let former = key.owner == nil ? released[address]?.owner : nil
+    if let service = retained[address] ?? former, isUsable(address) {
+      (released[address], withdrawn[address]) = (released[address] ?? key, service)
+    }
     if let namespace = key.namespace {
       held[namespace] = held[namespace].flatMap { $0 > 1 ? $0 - 1 : nil }
     }
