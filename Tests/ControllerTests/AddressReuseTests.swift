@@ -163,16 +163,37 @@ import Testing
     #expect(others.count == 45 && !others.contains(called))
   }
 
+  @Test mutating func theDataPathDecidesWhichServiceKeepsAnAddress() throws {
+    var allocator = AddressAllocator(block: try #require(IPPrefix("10.12.0.0/26")))
+    let (shop, cart) = (service("web/shop", 0..<0).service, service("web/cart", 0..<0).service)
+    let key = AddressAllocator.Key.endpoint(cart, "192.168.0.1")
+    let first = allocator.address(for: key)
+    let called = try #require(first)
+    allocator.retain([called: cart])
+    allocator.release(key)
+    allocator.reserve(called, for: .endpoint(shop, "192.168.0.2"))
+    let second = allocator.address(for: key)
+    #expect(second != nil && second != called)
+  }
+
+  private func dualStackShop(_ pods: Range<UInt32>) -> LocalService {
+    var out = service("web/shop", pods)
+    out.endpoints += pods.compactMap { IPAddress("fd00::\($0)") }.map { .init(address: $0) }
+    return out
+  }
+
+  @Test mutating func aFullBlockKeepsTheFamilyOfEachAddress() {
+    export(dualStackShop(1..<24))
+    let known = addresses(of: "web/shop")
+    for first in UInt32(2)...10 { export(dualStackShop(first..<first + 23)) }
+    #expect(known.count == 46 && addresses(of: "web/shop") == known)
+  }
+
   @Test mutating func aRolloutKeepsTheFamilyOfEachAddress() {
-    func shop(_ pods: Range<UInt32>) -> LocalService {
-      var out = service("web/shop", pods)
-      out.endpoints += pods.compactMap { IPAddress("fd00::\($0)") }.map { .init(address: $0) }
-      return out
-    }
-    export(shop(1..<16))
+    export(dualStackShop(1..<16))
     let known = addresses(of: "web/shop")
     setLag(true)
-    for first in UInt32(2)...16 { export(shop(first..<first + 15)) }
+    for first in UInt32(2)...16 { export(dualStackShop(first..<first + 15)) }
     wait(30)
     #expect(known.count == 30)
     #expect(known.subtracting(planned().map(\.address)).isEmpty)

@@ -188,12 +188,15 @@ public struct AddressAllocator: Hashable, Sendable {
         if let address = claim(first + offset, in: block, for: key) { return address }
       }
     }
-    for takesReleased in [false, true] {
+    // Clients may still call a released address, and reach its new endpoint only in the same IP family.
+    let family = key.target?.family
+    let choices: [(Key) -> Bool] = [{ _ in false }, { $0.target?.family == family }, { _ in true }]
+    for mayFollow in choices {
       for block in blocks {
         for step in 1...count {
           let place = first + (offset + step) % count
           if let address = block.address(at: UInt128(place)), let last = released[address],
-            last != key, !takesReleased || isBarred(address, for: key.owner)
+            last != key, isBarred(address, for: key.owner) || !mayFollow(last)
           {
             continue
           }
@@ -321,7 +324,7 @@ public struct AddressAllocator: Hashable, Sendable {
 
   /// Keeps a free address from other keys, like an address that `releaseEndpoints` gave up.
   public mutating func reserve(_ address: IPAddress, for key: Key) {
-    guard isUsable(address), released[address] == nil else { return }
+    guard isUsable(address), released[address]?.owner != key.owner else { return }
     released[address] = key
     if holders[address] == nil { withdrawn[address] = key.owner }
     if key.isNamed, allocations[key] == nil {
