@@ -505,12 +505,15 @@ class TakenOver(unittest.TestCase):
 
     def test_a_feed_removes_only_the_startup_taint_of_its_own_node(self):
         startup = {"key": "startup-taint.cluster-autoscaler.kubernetes.io/starling", "effect": "NoSchedule"}
+        rest = [{"key": "gpu", "effect": "NoSchedule"}]
+        before = [*rest, startup]
         for name in ("t1", "t2"):
-            self.allowed(made("v1", "Node", name, labels={"pool": "a"}, spec={
-                "taints": [{"key": "gpu", "effect": "NoSchedule"}, startup]}))
+            self.allowed(made("v1", "Node", name, labels={"pool": "a"}))
+            # A new Node gets the taint not-ready (plugin/pkg/admission/nodetaint), which the controller manager
+            # removes a moment later (doNoScheduleTaintingPass). Replacing the list leaves it nothing to change.
+            code, answer = self.admin.call("PATCH", f"api/v1/nodes/{name}", {"spec": {"taints": before}}, MERGE)
+            self.assertEqual(code, 200, answer)
         feed = self.admin.acting_as("starling-node", HOME, "starling-node-t", "t1")
-        before = self.admin.call("GET", "api/v1/nodes/t1")[1]["spec"]["taints"]
-        rest = [taint for taint in before if taint != startup]
         removal = {"spec": {"taints": rest}}
         self.refused("untaints another node", "PATCH", "api/v1/nodes/t2", removal, MERGE, who=feed)
         for what, patch in {
