@@ -82,6 +82,21 @@ import Testing
     #expect(try outcome(answering: []) == "10.100.0.3:80 0")
   }
 
+  /// The document may be older than the Service's first Pod, which only kube-proxy knows then.
+  @Test(arguments: [TransportProtocol.tcp, .udp], [false, true])
+  func silentTargetsComeAfterKubeProxyUnlessExclusive(
+    transport: TransportProtocol, isExclusive: Bool
+  ) throws {
+    var slices = [try slice()]
+    var diversion = slices[0].diversions[0]
+    (diversion.transport, diversion.isAfterProxy) = (transport, true)
+    diversion.isExclusive = isExclusive
+    (slices[0].diversions, slices[0].fallbacks) = ([diversion], [])
+    let failover = NodeFailover(&slices, answering: ["blue": try blocks([])], attachments: [])
+    diversion.permille = isExclusive ? 1_000 : 0
+    #expect(slices[0].diversions == [diversion] && failover.dropped.isEmpty)
+  }
+
   @Test func aFailingEndpointCountsAsSilent() throws {
     #expect(try outcome(answering: nil, failing: [b]) == "\(c) 1000")
     #expect(try outcome(answering: [32], failing: [b]) == "10.100.0.3:80 0")

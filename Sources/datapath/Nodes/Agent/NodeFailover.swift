@@ -122,8 +122,15 @@ public struct NodeFailover: Hashable, Sendable {
       })
     var out = diversion
     out.targets.removeAll(where: gone.contains)
-    // Its callers have no other place, and should not wait for the next probe after a recovery.
-    if diversion.isEssential, out.targets.isEmpty { return diversion }
+    // Its callers may have no other place, and should not wait for the next probe after a recovery. But kube-proxy comes
+    // first, because it may know a new Pod that the document lacks.
+    if diversion.isEssential, out.targets.isEmpty {
+      out.targets = diversion.targets
+      guard !diversion.isExclusive else { return out }
+      out.permille = 0
+      out.sessions.spares.removeAll(where: gone.contains)
+      return out
+    }
     out.sessions.spares.removeAll(where: gone.contains)
     if !diversion.isExclusive, diversion.permille < 1_000 || out.targets.isEmpty {
       let parts = diversion.weights.parts(of: diversion.targets)
