@@ -28,9 +28,10 @@ def shared(lab, with_starling):
 
 
 @pytest.fixture
-def twins(shared):
+def twins(lab, shared):
     shared.apply()
     shared.wait_until_joined()
+    shared.forget_unanswered(lab.clusters["eu"].control_plane)
     return shared
 
 

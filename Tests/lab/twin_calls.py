@@ -131,7 +131,10 @@ class Calls:
         if kind is None:
             assert is_complete, "a client has failed"
             if worse := worse_off(self.all, self._failures):
-                raise WorseOff("\n".join(["the Service failed while its twin worked", *self.describe(worse)]))
+                ports = {(one.client, one.port) for one in worse}
+                related = [str(one) for one in self._failures if (one.client, one.port) in ports]
+                raise WorseOff("\n".join(["the Service failed while its twin worked", *self.describe(worse),
+                                          "failed calls from the same ports:", *related[:5]]))
 
     def wait_for_answers(self, target: str = TWIN, place: str = "", count: int = 15,
                          clients: Iterable[str] = (), modes: Iterable[str] = ()) -> None:

@@ -7,11 +7,13 @@ import contextlib
 import json
 import os
 import pathlib
+import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 
 from . import installed, shared_install, twin_pod
 from .clusters import eventually
+from .kube import programs
 from .kube.manifests import manifest
 from .kube.node import Node
 from .kube.traits import JSON
@@ -107,6 +109,15 @@ class Twins:
             if (name := pod["metadata"]["name"]) in PODS:
                 process = processes[pod["status"]["containerStatuses"][0]["containerID"].rpartition("/")[2]]
                 self.interpreters[name] = node.command("nsenter", f"--target={process}", "--net", "--mount", "python3")
+
+    def forget_unanswered(self, node: Node) -> None:
+        """Makes the clients' node forget the connections that earlier tests sent to Pods that have gone.
+
+        It would send a new connection from the same port there too, for the Service and for its twin alike."""
+        command = node.in_network(programs.conntrack(), "--delete", "--proto", "tcp", "--state", "SYN_SENT")
+        # Its status is 1 also if nothing matches.
+        done = subprocess.run(command, capture_output=True, text=True)
+        assert "flow entries have been deleted" in done.stderr, done.stderr
 
     def apply(self) -> None:
         self.here.apply(server("here"), *services(), *exports())

@@ -137,6 +137,10 @@ class Node:
         return ["nsenter", f"--target={self._first}", "--mount", "--net", "--uts", "--ipc", "--pid",
                 "env", "-i", f"PATH={PATH}", *map(str, words)]
 
+    def in_network(self, *words: object) -> list[str]:
+        """The command line that runs a program of the machine in the node's network namespace."""
+        return ["nsenter", f"--target={self._first}", "--net", *map(str, words)]
+
     def run(self, *words: object) -> str:
         if not self.is_on:
             raise LabError(f"the node {self.name} is powered off")
