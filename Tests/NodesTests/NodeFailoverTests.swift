@@ -94,7 +94,9 @@ import Testing
     (slices[0].diversions, slices[0].fallbacks) = ([diversion], [])
     let failover = NodeFailover(&slices, answering: ["blue": try blocks([])], attachments: [])
     diversion.permille = isExclusive ? 1_000 : 0
-    #expect(slices[0].diversions == [diversion] && failover.dropped.isEmpty)
+    #expect(slices[0].diversions == [diversion])
+    let endsFlows = transport == .udp && !isExclusive
+    #expect(failover.dropped == (endsFlows ? [diversion.clusterIP: Set(diversion.targets)] : [:]))
   }
 
   @Test func aFailingEndpointCountsAsSilent() throws {

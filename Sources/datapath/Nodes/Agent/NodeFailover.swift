@@ -122,15 +122,8 @@ public struct NodeFailover: Hashable, Sendable {
       })
     var out = diversion
     out.targets.removeAll(where: gone.contains)
-    // Its callers may have no other place, and should not wait for the next probe after a recovery. But kube-proxy comes
-    // first, because it may know a new Pod that the document lacks.
-    if diversion.isEssential, out.targets.isEmpty {
-      out.targets = diversion.targets
-      guard !diversion.isExclusive else { return out }
-      out.permille = 0
-      out.sessions.spares.removeAll(where: gone.contains)
-      return out
-    }
+    // Its callers have no other place, and should not wait for the next probe after a recovery.
+    if diversion.isExclusive, out.targets.isEmpty { return diversion }
     out.sessions.spares.removeAll(where: gone.contains)
     if !diversion.isExclusive, diversion.permille < 1_000 || out.targets.isEmpty {
       let parts = diversion.weights.parts(of: diversion.targets)
@@ -138,6 +131,8 @@ public struct NodeFailover: Hashable, Sendable {
       out.permille = diversion.permille * left / max(1, parts.reduce(0) { $0 + $1.part })
     }
     if diversion.transport == .udp, !gone.isEmpty { dropped[diversion.clusterIP] = gone }
+    // The same holds for those that kube-proxy would refuse. It comes first, because it may know a Pod that the document lacks.
+    if diversion.isAfterProxy, out.targets.isEmpty { out.targets = diversion.targets }
     return out
   }
 
