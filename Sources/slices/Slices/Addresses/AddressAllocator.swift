@@ -190,7 +190,9 @@ public struct AddressAllocator: Hashable, Sendable {
     }
     // Clients may still call a released address, and reach its new endpoint only in the same IP family.
     let family = key.target?.family
-    let choices: [(Key) -> Bool] = [{ _ in false }, { $0.target?.family == family }, { _ in true }]
+    let choices: [(Key) -> Bool] = [
+      { _ in false }, { family != nil && $0.target?.family == family }, { _ in true },
+    ]
     for mayFollow in choices {
       for block in blocks {
         for step in 1...count {
