@@ -10,8 +10,12 @@ import Testing
 
   init() throws {
     world = try World()
+    try applySlice(isDualStack: false)
+  }
+
+  private mutating func applySlice(isDualStack: Bool) throws {
     var network = SliceNetwork(cidr: IPPrefix("10.12.0.0/25"), maxClusters: 2)
-    network.ipv6Cidr = IPPrefix("fd12::/96")
+    if isDualStack { network.ipv6Cidr = IPPrefix("fd12::/96") }
     let manifest = SliceManifest(
       name: "teams", network: network,
       members: ["a", "b"].map { SliceMember(cluster: $0, namespaces: ["ads", "web"]) })
@@ -182,14 +186,16 @@ import Testing
     return out
   }
 
-  @Test mutating func aFullBlockKeepsTheFamilyOfEachAddress() {
+  @Test mutating func aFullBlockKeepsTheFamilyOfEachAddress() throws {
+    try applySlice(isDualStack: true)
     export(dualStackShop(1..<24))
     let known = addresses(of: "web/shop")
     for first in UInt32(2)...10 { export(dualStackShop(first..<first + 23)) }
     #expect(known.count == 46 && addresses(of: "web/shop") == known)
   }
 
-  @Test mutating func aRolloutKeepsTheFamilyOfEachAddress() {
+  @Test mutating func aRolloutKeepsTheFamilyOfEachAddress() throws {
+    try applySlice(isDualStack: true)
     export(dualStackShop(1..<16))
     let known = addresses(of: "web/shop")
     setLag(true)
