@@ -180,6 +180,20 @@ import Testing
     #expect(second != nil && second != called)
   }
 
+  /// In a full block, the address of an absent Pod with a hostname is one of 46 for a node.
+  @Test func nodesDoNotPreferTheAddressOfAnAbsentPod() throws {
+    var allocator = AddressAllocator(block: try #require(IPPrefix("10.12.0.0/26")))
+    let shop = service("web/shop", 0..<0).service
+    let kept = allocator.address(for: .endpoint(shop, "db-0"))
+    for pod in 0..<45 { _ = allocator.address(for: .endpoint(shop, "192.168.0.\(pod)")) }
+    allocator.releaseEndpoints(except: [])
+    let taken = (0..<20).compactMap { node -> IPAddress? in
+      var copy = allocator
+      return copy.address(for: .node("n\(node)"))
+    }
+    #expect(kept != nil && taken.count == 20 && taken.count { $0 == kept } < 5)
+  }
+
   private func dualStackShop(_ pods: Range<UInt32>) -> LocalService {
     var out = service("web/shop", pods)
     out.endpoints += pods.compactMap { IPAddress("fd00::\($0)") }.map { .init(address: $0) }
