@@ -166,6 +166,41 @@ import Testing
     #expect(try probes.answering == ["blue": blocks([48])])
   }
 
+  @Test(arguments: [[1], [], [2]] as [[UInt32]])
+  func aLostClusterStaysLostWhenTheGatewaysStop(listed: [UInt32]) throws {
+    func key(_ number: UInt32) -> GatewayProbes.Key {
+      GatewayProbes.Key(slice: "blue", gateway: IPAddress(v4: number))
+    }
+    var probes = GatewayProbes()
+    probes.expect([key(1)], in: ["blue"])
+    probes.told(try blocks([48]), by: key(1))
+    probes.answered(key(1))
+    _ = probes.ask()
+    probes.expect(listed.map(key), in: ["blue"])
+    while probes.stranded.isEmpty {
+      #expect(try probes.answering == ["blue": blocks([48])])
+      _ = probes.ask()
+    }
+    probes.expect([key(3)], in: ["blue"])
+    #expect(probes.answering == ["blue": AnsweringBlocks()])
+  }
+
+  @Test func aLostClusterStaysLostWhileANewGatewayStarts() throws {
+    let keys = [1, 2].map { GatewayProbes.Key(slice: "blue", gateway: IPAddress(v4: $0)) }
+    var probes = GatewayProbes()
+    probes.expect([keys[0]], in: ["blue"])
+    probes.told(try blocks([48]), by: keys[0])
+    _ = probes.ask()
+    probes.expect(keys, in: ["blue"])
+    for _ in 0..<GatewayProbes.strandingLimit {
+      #expect(try probes.answering == ["blue": blocks([48])])
+      _ = probes.ask()
+      for key in keys { probes.answered(key) }
+    }
+    // It still reports nothing, as a gateway of an earlier release does.
+    #expect(probes.answering.isEmpty)
+  }
+
   @Test func aNodeThatDoesNotKnowANewGatewayYetIsNotLost() throws {
     var probes = NodeProbes()
     let part = try slice(nodes: 6)

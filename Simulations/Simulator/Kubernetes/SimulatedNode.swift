@@ -38,6 +38,7 @@ final class SimulatedNode {
   /// The slice in the document in force.
   private var part: SlicePart?
   private var withdrawn = WithdrawnChoices()
+  private var answering: AnsweringBlocks?
   /// The agent's answer to the tunnels, and what it follows from.
   private var failover:
     (
@@ -113,7 +114,8 @@ final class SimulatedNode {
       failover = nil
     }
     let ranges = site.tunnels.answering(from: site.name).flatMap(\.remoteBlocks)
-    let answering = gatewayLoss == nil || isStranded ? AnsweringBlocks(ranges, in: part) : nil
+    // Until the agent is stranded, it keeps what the gateways told it last (`GatewayProbes.answering`).
+    if gatewayLoss == nil || isStranded { answering = AnsweringBlocks(ranges, in: part) }
     guard failover == nil || failover?.answering != answering || failover?.failing != calls.failing
     else { return }
     var slices = [withdrawn.added(to: part)]

@@ -35,6 +35,8 @@ public struct GatewayProbes: Sendable {
   private var states: [Key: State] = [:]
   /// The rounds since a gateway of each slice answered.
   private var silences: [String: Int] = [:]
+  /// The last entry that `reported` has had for each slice, and the rounds since.
+  private var lastReported: [String: (blocks: AnsweringBlocks, age: Int)] = [:]
 
   public init() {}
 
@@ -49,6 +51,9 @@ public struct GatewayProbes: Sendable {
 
   /// One question goes out to each of these.
   public mutating func ask() -> [Key] {
+    let earlier = lastReported.filter { $0.value.age < Self.strandingLimit }
+    lastReported = reported.mapValues { (blocks: $0, age: 1) }
+      .merging(earlier.mapValues { (blocks: $0.blocks, age: $0.age + 1) }) { new, _ in new }
     for key in states.keys {
       states[key]?.unanswered += 1
       states[key]?.age += 1
@@ -68,10 +73,19 @@ public struct GatewayProbes: Sendable {
     states[key]?.age = 0
   }
 
-  /// The blocks that any live gateway reaches, keyed by slice. A slice is left out while one of them does not say.
+  /// The blocks that answer, keyed by slice. A slice is left out if that is unknown.
+  ///
+  /// The last report holds for `strandingLimit` rounds. Otherwise a node would return to a lost cluster whenever its own
+  /// gateways stop, or a new one starts.
   public var answering: [String: AnsweringBlocks] {
-    var (out, unknown) = ([String: AnsweringBlocks](), Set<String>())
+    var out = reported.merging(lastReported.mapValues(\.blocks)) { present, _ in present }
     for slice in stranded { out[slice] = AnsweringBlocks() }
+    return out
+  }
+
+  /// The blocks that any live gateway reaches, keyed by slice. A slice is left out while one of them does not say.
+  private var reported: [String: AnsweringBlocks] {
+    var (out, unknown) = ([String: AnsweringBlocks](), Set<String>())
     for (key, state) in states where state.unanswered <= Self.missLimit {
       if let blocks = state.blocks, state.age <= Self.wordLimit {
         out[key.slice, default: AnsweringBlocks()].formUnion(blocks)
