@@ -33,11 +33,12 @@ private struct SpreadWorld {
   mutating func set(_ count: Int) { (own.count, own.replicas, own.ready) = (count, count, count) }
 
   mutating func report(
-    _ cluster: String, ready: Int, share: Int = 2, pods: ReplicaReport.Pods? = .running
+    _ cluster: String, ready: Int, share: Int = 2, pods: ReplicaReport.Pods? = .running,
+    working: Int? = nil
   ) {
     var report = ReplicaReport(.scaling)
     (report.cap, report.replicas, report.ready, report.share) = (10, share, ready, share)
-    report.pods = pods
+    (report.pods, report.working) = (pods, working)
     world.set("slice/blue/replicas/\(cluster)/shop/web", report.register, in: .slice("blue"))
   }
 
@@ -303,6 +304,23 @@ private struct SpreadWorld {
     #expect(spread.run(for: 120) == 1)
     spread.own.rollout?.hasUnreadyPods = true
     #expect(spread.run(for: 92) == 1 && spread.published?.pods == .failing)
+  }
+
+  @Test(arguments: [(false, 3), (true, 2)])
+  func sparePodsTakeOverOnlyOutsideARollout(isRolling: Bool, share: Int) throws {
+    let rollout = LocalDeployment.Rollout(oldPods: 3, maxUnavailable: 0)
+    var spread = try SpreadWorld()
+    spread.run(for: 12)
+    spread.set(3)
+    (spread.own.leastCount, spread.own.rollout) = (3, isRolling ? rollout : nil)
+    spread.run(for: 2)
+    spread.report("b", ready: 2, pods: .blocked, working: 1)
+    spread.report("c", ready: 2, pods: .untried)
+    spread.run(for: 60)
+    #expect(spread.published?.share == share)
+    spread.own.rollout = rollout
+    spread.run(for: 60)
+    #expect(spread.published?.share == share, "a later rollout keeps what was taken over")
   }
 
   @Test func anUndoGetsThePlaceOfAFailedPodForOneReplica() throws {

@@ -120,12 +120,7 @@ final class SpreadInvariants {
         if deployment.replicas > most {
           violate("27: \(name) grows from \(replicas) to \(deployment.replicas) for a bad version")
         }
-        // Such a version looks like a good one without room, for which 26 demands a place.
-        let mayFreeOne =
-          flaw == .unschedulable
-          && deployments.map(\.ready).reduce(0, +) >= rehearsal.entry.replicas
-        let cost = max(deployment.wanted.strategy.unavailable(of: replicas), mayFreeOne ? 1 : 0)
-        if deployment.ready < ready - cost {
+        if deployment.ready < ready - deployment.wanted.strategy.unavailable(of: replicas) {
           violate("27: a bad version leaves \(name) \(deployment.ready) of \(ready) ready Pods")
         }
       }

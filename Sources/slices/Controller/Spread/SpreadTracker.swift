@@ -97,6 +97,8 @@ struct SpreadTracker: Sendable {
             workload, spread, published: entry.reports[cluster], isLeader: local.isLeader,
             now: now.instant)
         }
+        let published = entry.reports[cluster]?.share ?? 0
+        entry.own?.share = published
         let rows = members.map { name in
           let (presence, until) = absence.presence(
             of: name, lostAfter: spread.lostAfter.duration, now: now.instant)

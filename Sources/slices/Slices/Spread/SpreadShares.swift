@@ -140,11 +140,7 @@ public struct SpreadShares: Hashable, Sendable {
     for member in members {
       guard let report = member.report else { continue }
       let name = member.cluster
-      // An older release computes only the planned shares.
-      let held = max(planned[name] ?? 0, report.pods == nil ? 0 : report.ready)
-      usable[name] = limits[name].map {
-        min($0, report.working ?? (report.pods == .running ? .max : held))
-      }
+      usable[name] = limits[name].map { min($0, Self.reach(report, planned: planned[name] ?? 0)) }
       fixed[name] = unmoved[name].map { min($0, report.working ?? .max) }
     }
     deal(tiers, within: usable)
@@ -152,6 +148,20 @@ public struct SpreadShares: Hashable, Sendable {
     for tier in tiers { fill(tier, within: usable) }
     for (name, count) in unmoved.sorted(by: <) {
       fixed[name] = min(count, self[name] + max(0, spread.replicas - total))
+    }
+  }
+
+  /// Returns the most replicas that a cluster can be trusted to run.
+  private static func reach(_ report: ReplicaReport, planned: Int) -> Int {
+    switch report.pods {
+    case .running: return report.working ?? .max
+    // An older release computes only the planned shares.
+    case .failing, nil: return report.working ?? planned
+    case .untried, .blocked:
+      // It keeps the replicas that it has taken over, and gains none for spare Pods, such as the one that an HPA keeps.
+      // Otherwise a blocked rollout would give up a ready Pod for a version that may fail everywhere.
+      // A hold publishes all replicas as the share, so spare Pods count after one.
+      return min(max(planned, min(report.ready, report.share)), report.working ?? .max)
     }
   }
 
