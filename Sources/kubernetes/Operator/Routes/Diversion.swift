@@ -54,7 +54,8 @@ extension Borrower {
   }
 
   /// A last resort must not get connections that a ready Pod may serve. Neither may a flow of datagrams be diverted, because
-  /// kube-proxy brings it back only when the Service's endpoints change.
+  /// kube-proxy brings it back only when the Service's endpoints change. A flow that the ready Pod could have served would
+  /// then move, or stay in the other cluster.
   private func mayBypassOwnPods(_ route: Route) -> Bool {
     guard let next = route.selectionWithoutOwnPods, !isExclusive(route) else { return false }
     let isForbidden =
