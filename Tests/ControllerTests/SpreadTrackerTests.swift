@@ -371,6 +371,27 @@ private struct SpreadWorld {
     #expect(spread.published?.pods == .blocked && spread.published?.working == 1)
   }
 
+  @Test(arguments: [(3, 3), (2, 2)], ["nothing", "a new version", "a restart"])
+  func aBlockedRolloutFreesAnotherPlaceOnlyAfterANewPodHasUsedTheFirst(
+    counts: (Int, Int), event: String
+  ) throws {
+    let (oldPods, working) = counts
+    var spread = try SpreadWorld { $0.replicas = 12 }
+    spread.own.rollout = .init(oldPods: 4, maxUnavailable: 0, isBlocked: true)
+    for cluster in ["b", "c"] { spread.report(cluster, ready: 4, share: 4) }
+    #expect(spread.run(for: 120) == 4)
+    for cluster in ["b", "c"] { spread.report(cluster, ready: 5, share: 5) }
+    #expect(spread.run(for: 12) == 3)
+    spread.own.rollout?.oldPods = oldPods
+    spread.run(for: 1)
+    if event == "a restart" { spread.world.restart() }
+    if event == "a new version" {
+      spread.own.rollout?.oldPods = 3
+      spread.own.rollout?.revision = "next"
+    }
+    #expect(spread.run(for: 600) == working && spread.published?.working == working)
+  }
+
   @Test(arguments: [(0, 2, 2), (2, 0, 1)], [false, true])
   func aBlockedRolloutFollowsALaterMinimum(counts: (Int, Int, Int), restarts: Bool) throws {
     let (first, later, count) = counts

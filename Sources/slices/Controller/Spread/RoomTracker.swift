@@ -20,8 +20,8 @@ struct RoomTracker: Sendable {
   private(set) var ceiling: Int?
   /// The highest count until the rollout is over.
   private(set) var rolloutLimit: Int?
-  /// The count that leaves room for a new Pod, if the rollout may end no old one first. It frees one place at a time, so
-  /// a version that fits nowhere does not empty the cluster.
+  /// The count that leaves room for a new Pod, if the rollout may end no old one first. It frees another place only
+  /// after a new Pod has got ready, so a version that fits nowhere does not empty the cluster.
   private(set) var surgeLimit: Int?
   /// True if the Pod for which `surgeLimit` made room does not get ready.
   private(set) var isSurgeFailing = false
@@ -33,6 +33,8 @@ struct RoomTracker: Sendable {
   private var revision: String?
   /// The count when the rollout was found blocked, and the fewest Pods that stay whatever the spread's minimum is.
   private var blocked: (replicas: Int, least: Int)?
+  /// The ready Pods of the newest template when the rollout was found blocked; `nil` once it has had more.
+  private var updatedWhenBlocked: Int?
   /// The ready Pods when `rolloutLimit` last fell for failed ones. Unless that has helped, it does not fall again.
   private var readyAtGivingWay: Int?
   private var shortSince: Instant?
@@ -96,6 +98,7 @@ struct RoomTracker: Sendable {
       let hasKept =
         rollout.isBlocked && workload.replicas <= working && working <= spread.perCluster.lowerBound
       (surgeLimit, blocked) = (working, (working + (hasKept ? 0 : 1), min(working, 1)))
+      updatedWhenBlocked = 0
     }
     let stalledAt = movedAt + spread.pendingAfter.duration
     let isStalled = waits.hasPassed(stalledAt)
@@ -115,10 +118,16 @@ struct RoomTracker: Sendable {
     isSurgeFailing =
       surgeLimit != nil && rollout.hasUnreadyPods
       && waits.hasPassed(stalledAt + workload.readyDelay)
-    // If the count has fallen below the limit, the place that it freed has gone too.
-    if workload.replicas < surgeLimit ?? .max, rollout.isBlocked, isStalled {
+    // Failed old Pods make this too low. That, a restart or an undo can free one place early, but only for a version that runs.
+    let updated = max(0, workload.ready - rollout.oldPods)
+    updatedWhenBlocked = updatedWhenBlocked.flatMap { isNew ? 0 : updated > $0 ? nil : $0 }
+    // The place that was freed has gone if the count has fallen below the limit, or if a new Pod has used it.
+    if workload.replicas < surgeLimit ?? .max || updatedWhenBlocked == nil, rollout.isBlocked,
+      isStalled
+    {
       let mayEmpty = rolloutLimit != nil && !workload.hasOutsideClients
       blocked = (workload.replicas, mayEmpty ? 0 : 1)
+      updatedWhenBlocked = updated
     }
     guard let (replicas, least) = blocked else { return }
     // The minimum can change while the replacement starts elsewhere.
