@@ -29,8 +29,6 @@ struct TwinVerdicts {
   private var servers: [IPAddress: Int] = [:]
   /// The last period in which each slice address led to a dead Pod that its kubelet called serving.
   private var unreported: [IPAddress: ClosedRange<Instant>] = [:]
-  /// The slice addresses that led to an exited Pod in the last round, while its kubelet called it serving.
-  private var exited: Set<IPAddress> = []
   /// The slice addresses that have led to a live Pod since nodes last began to serve them.
   private var answered: Set<IPAddress> = []
   /// When each slice address last led to a live Pod.
@@ -65,7 +63,7 @@ struct TwinVerdicts {
   mutating func observe() {
     // A terminating Pod may get new connections only while no cluster has a ready one.
     let isLastResort = !rehearsal.clusters.contains { $0.workloads.offers(twins.service) }
-    let (earlier, hadExited) = (exchange(&answered, with: []), exchange(&exited, with: []))
+    let earlier = exchange(&answered, with: [])
     for other in rehearsal.clusters {
       for (address, target) in other.rules.flatMap({ $0?.targets ?? [:] }) {
         servers[address] = other.site.index
@@ -73,11 +71,9 @@ struct TwinVerdicts {
         if earlier.contains(address) || lastAlive[address] == now {
           answered.insert(address)
         }
-        let pod = other.workloads.pod(at: target).flatMap { $0.isServing ? $0 : nil }
-        if pod?.hasExited == true { exited.insert(address) }
-        // Between two rounds, a Pod can become the last resort and then be deleted.
-        let hasExited = pod?.hasExited ?? hadExited.contains(address)
-        if pod?.hasCrashed == true || (hasExited && isLastResort) {
+        if let pod = other.workloads.pod(at: target), pod.isServing,
+          pod.hasCrashed || (pod.hasExited && isLastResort)
+        {
           let known = unreported[address].flatMap { now < $0.upperBound + .seconds(1) ? $0 : nil }
           unreported[address] = (known?.lowerBound ?? now)...now
         }
