@@ -61,8 +61,6 @@ struct TwinVerdicts {
 
   /// Looks at the world. Call it before each round of requests.
   mutating func observe() {
-    // A terminating Pod may get new connections only while no cluster has a ready one.
-    let isLastResort = !rehearsal.clusters.contains { $0.workloads.offers(twins.service) }
     let earlier = exchange(&answered, with: [])
     for other in rehearsal.clusters {
       for (address, target) in other.rules.flatMap({ $0?.targets ?? [:] }) {
@@ -71,9 +69,7 @@ struct TwinVerdicts {
         if earlier.contains(address) || lastAlive[address] == now {
           answered.insert(address)
         }
-        if let pod = other.workloads.pod(at: target), pod.isServing,
-          pod.hasCrashed || (pod.hasExited && isLastResort)
-        {
+        if let pod = other.workloads.pod(at: target), pod.isServing, pod.hasCrashed {
           let known = unreported[address].flatMap { now < $0.upperBound + .seconds(1) ? $0 : nil }
           unreported[address] = (known?.lowerBound ?? now)...now
         }

@@ -115,7 +115,9 @@ public struct EndpointSelection: Hashable, Sendable {
         pool.isLastResort = tolerated > .answering
         return pool
       }
-      shares = Spillover(policy: policy, reachability: reachability).shares(of: pools)
+      // A headless name lists no local terminating Pod: see `DeliveredSplit`.
+      shares = Spillover(policy: policy, reachability: reachability)
+        .shares(of: pools, areTerminating: takesTerminating && service.type != .headless)
     }
   }
 

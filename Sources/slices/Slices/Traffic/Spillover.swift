@@ -29,9 +29,19 @@ struct Spillover {
   let policy: TrafficPolicy
   let reachability: Reachability
 
-  func shares(of pools: [Pool]) -> [Share] {
+  /// - Parameter areTerminating: true if the pools have only terminating endpoints, which local clients reach without Starling.
+  func shares(of pools: [Pool], areTerminating: Bool) -> [Share] {
     guard pools.contains(where: { $0.offered > 0 }) else { return [] }
     let tiers = tiers(pools.sorted { $0.cluster < $1.cluster })
+    // A terminating Pod exits before its kubelet reports that. So one in another cluster must not take a connection that a
+    // local one would serve without Starling. This holds in any place: a ready local Pod would replace the remote ones too.
+    if areTerminating,
+      let local = tiers.flatMap(\.pools).first(where: { $0.cluster == reachability.local }),
+      local.offered > 0
+    {
+      let reason = "local, terminating"
+      return [Share(cluster: local.cluster, count: local.ready, ready: local.ready, reason: reason)]
+    }
     guard let first = tiers.firstIndex(where: { $0.pools.sum(\.offered) > 0 }) else { return [] }
     let isFailover = tiers[..<first].contains { !$0.pools.isEmpty }
     var own = tiers[first].pools.filter { $0.offered > 0 }
