@@ -28,6 +28,13 @@ def test_a_seed_that_fails_again_fails_the_run_and_hides_no_other(swarm):
     assert swarm(then='[ "$*" != "swarm --spread --from 2092 --seeds 1" ]') == (1, calls)
 
 
+def test_a_short_run_has_the_last_seeds_of_each_kind_and_every_reported_loss(swarm):
+    (_, every), (status, short) = swarm(), swarm("--short")
+    assert status == 0 and set(short[:-1]) < set(every) and short[-1] == "swarm --from 5 --seeds 8"
+    for flag, count in ("--spread", 4), ("--primary", 4), ("--expect", len(every)):
+        assert [call for call in short if flag in call] == [call for call in every if flag in call][-count:]
+
+
 def test_each_reported_loss_has_a_seed_that_must_show_it_and_a_row_in_the_readme(swarm):
     folder = SWARM.parents[1] / "Simulations"
     faults = re.findall(r'case \w+ = "(.+)"', (folder / "Simulator/Twins/ReportedLoss.swift").read_text())
@@ -41,6 +48,6 @@ def test_a_trace_that_depends_on_hashing_fails_the_run(swarm, arguments):
     assert swarm(*arguments, then="echo trace $SWIFT_DETERMINISTIC_HASHING")[0] == 1
 
 
-@pytest.mark.parametrize("arguments", [["0"], ["soon"], ["-1"], ["1", "2"]])
+@pytest.mark.parametrize("arguments", [["0"], ["soon"], ["-1"], ["1", "2"], ["--short", "1"]])
 def test_anything_but_minutes_is_refused(swarm, arguments):
     assert swarm(*arguments) == (2, [])

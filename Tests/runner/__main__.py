@@ -14,7 +14,7 @@ from .tiers import PARTS, Tiers
 
 LEFT_OUT = {
     "usual": "the longer tests on hosts and clusters, which --full adds",
-    "full": "the slow tests, earlier releases, fresh seeds, mutants and the fuzzer, which --all adds"}
+    "full": "the slow tests, earlier releases, more seeds, mutants and the fuzzer, which --all adds"}
 
 
 def describe_machine(run: Run) -> None:

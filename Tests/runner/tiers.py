@@ -74,6 +74,10 @@ class Tiers:
         if self._build("--debug", *SHIPPED):
             self._pytest("kernels", "kernels", "-n", "2")
 
+    def recorded_seeds(self) -> None:
+        if self._build("--debug", "starling-sim"):
+            self.run.start("recorded-seeds", "deploy/swarm").wait()
+
     def fresh_seeds(self) -> None:
         if self._build("--debug", "starling-sim"):
             self.run.start("fresh-seeds", "deploy/swarm", os.environ.get("SWARM_MINUTES", "30"), shows_all=True).wait()
@@ -104,7 +108,7 @@ class Tiers:
         self.run.start("warnings", "sh", "-c", NO_WARNINGS).wait()
         # The order of hash tables is the only chance in these tests.
         cores = self._swift("cores", f"^{ADAPTER_TESTS}", *IDLE, "env", "SWIFT_DETERMINISTIC_HASHING=1")
-        seeds = self.run.start("seeds", *IDLE, "deploy/swarm")
+        seeds = self.run.start("seeds", *IDLE, "deploy/swarm", "--short")
         starts_servers = has_api_servers and not os.environ.get("STARLING_TEST_KUBECONFIGS")
         servers = ["deploy/lab", "--api-servers"] if starts_servers else []
         self._swift("adapters", f"^(?!{ADAPTER_TESTS})", *servers).wait(SWIFT_SILENCE_SECONDS)
@@ -144,6 +148,7 @@ def _numbered(name: str, count: int, work: Callable[..., None]) -> dict[str, Cal
 PARTS: dict[str, Callable[[Tiers], None]] = {
     "older-programs": Tiers.older_programs, "full-hosts": Tiers.full_hosts, "full-clusters": Tiers.full_clusters,
     "slow-hosts": Tiers.slow_hosts, "kernels": Tiers.kernels,
-    **_numbered("slow-clusters", CLUSTER_PARTS, Tiers.slow_clusters), "fresh-seeds": Tiers.fresh_seeds,
+    **_numbered("slow-clusters", CLUSTER_PARTS, Tiers.slow_clusters),
+    "recorded-seeds": Tiers.recorded_seeds, "fresh-seeds": Tiers.fresh_seeds,
     **_numbered("mutants", MUTANT_PARTS, Tiers.mutants), "release": Tiers.release,
     "from-source": Tiers.from_source, "fuzzer": Tiers.fuzzer}
