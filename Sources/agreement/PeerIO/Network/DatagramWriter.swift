@@ -13,7 +13,8 @@ package import Sockets
 package final class DatagramWriter: ChannelOutboundHandler {
   package typealias OutboundIn = AddressedEnvelope<ByteBuffer>
 
-  private let descriptor: Int32
+  /// -1 once it is closed, so that sending fails.
+  private var descriptor: Int32
   private let lost: () -> Void
 
   /// - Parameters:
@@ -28,8 +29,20 @@ package final class DatagramWriter: ChannelOutboundHandler {
     self.lost = lost
   }
 
-  package func handlerRemoved(context: ChannelHandlerContext) {
-    starling_datagram_close(descriptor)
+  /// NIO completes `promise` before it removes the handlers (swift-nio, `BaseSocketChannel.close0`), and the caller may
+  /// bind the port again at once.
+  package func close(
+    context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?
+  ) {
+    if mode == .all { closeDescriptor() }
+    context.close(mode: mode, promise: promise)
+  }
+
+  package func handlerRemoved(context: ChannelHandlerContext) { closeDescriptor() }
+
+  private func closeDescriptor() {
+    if descriptor >= 0 { starling_datagram_close(descriptor) }
+    descriptor = -1
   }
 
   package func write(

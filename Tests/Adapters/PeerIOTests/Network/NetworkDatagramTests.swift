@@ -1,4 +1,5 @@
 import Base
+import Foundation
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -23,6 +24,19 @@ final class Inbox<Element: Sendable>: Sendable {
 }
 
 let loop6 = IPAddress(v6: 1)
+
+/// The number of this process's descriptors that are IPv4 sockets with this local port.
+private func descriptors(boundTo port: UInt16) throws -> Int {
+  try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").compactMap(Int32.init).count
+  {
+    descriptor in
+    var (address, size) = (sockaddr_in(), socklen_t(MemoryLayout<sockaddr_in>.size))
+    let result = withUnsafeMutablePointer(to: &address) {
+      $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(descriptor, $0, &size) }
+    }
+    return result == 0 && address.sin_family == AF_INET && address.sin_port == port.bigEndian
+  }
+}
 
 @Suite("UDP endpoint", .adapter)
 final class NetworkDatagramTests: Sendable {
@@ -55,6 +69,21 @@ final class NetworkDatagramTests: Sendable {
     #expect(lost.load(ordering: .relaxed) == 2)
     await a.close()
     await b.close()
+    try await group.shutdownGracefully()
+  }
+
+  /// Counts descriptors instead of binding again: a process that another test starts could inherit the socket.
+  @Test("the port is free when closing completes")
+  func closing() async throws {
+    let (port, loop) = (UInt16(try freePort()), group.next())
+    let channel = try await DatagramBootstrap.bind(
+      IPEndpoint(loopback, port: port), on: loop, lost: {},
+      { channel, writer in try channel.pipeline.syncOperations.addHandler(writer) })
+    #expect(try descriptors(boundTo: port) > 0)
+    let left = try await loop.flatSubmit {
+      channel.close().flatMapThrowing { try descriptors(boundTo: port) }
+    }.get()
+    #expect(left == 0)
     try await group.shutdownGracefully()
   }
 
