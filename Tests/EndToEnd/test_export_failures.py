@@ -30,10 +30,12 @@ def test_calls_leave_an_export_that_a_policy_shuts_off(twins):
     assert_failures_end_with_the_move(export_failures.policy_shuts_off(twins))
 
 
+@pytest.mark.slow
 def test_no_call_spills_into_an_export_that_is_shut_off(twins):
     assert export_failures.spillover_meets_a_policy(twins).failed() == []
 
 
+@pytest.mark.slow
 def test_nodes_leave_a_lost_exporter_while_the_api_server_is_down(lab, twins):
     assert_failures_end_with_the_move(export_failures.exporter_lost_without_api_server(
         twins, *lab.clusters.values(), outage=export_failures.unreachable_api_server))

@@ -14,8 +14,8 @@ from lab.request_stream import WAIT_SECONDS
 from lab.shared_install import output
 
 
-@pytest.mark.parametrize("way", [
-    "announced", pytest.param("plain", marks=pytest.mark.slow), pytest.param("spread", marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("way", ["announced", "plain", "spread"])
 def test_a_move_costs_outside_clients_no_request(lab, with_starling, way):
     requests = front_door.there_and_back(list(lab.clusters.values()), way)
     assert [one for calls in requests.values() for one in calls if one.error] == []

@@ -25,6 +25,7 @@ def test_clients_outlast_a_short_cut_and_leave_a_cluster_that_is_cut_off(bed):
     steps.lose_eu(callers, lambda: bed.cut("eu"))
 
 
+@pytest.mark.slow
 def test_no_client_hangs_after_a_drain_with_a_deadline(bed):
     steps.drain_and_switch_off(bed, lambda: bed.cut("eu"))
 

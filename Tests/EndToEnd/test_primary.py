@@ -25,6 +25,7 @@ def bed(lab, with_starling):
         yield clusters
 
 
+@pytest.mark.slow
 def test_no_cluster_serves_in_the_pause_and_another_service_stays_open(bed):
     primaries.switch_with_a_pause(bed)
 
