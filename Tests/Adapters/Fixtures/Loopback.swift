@@ -21,3 +21,17 @@ func freePort() throws -> Int {
   }
   throw CancellationError()
 }
+
+/// The number of this process's descriptors that are IPv4 sockets with this local port.
+/// A test that binds the port again is less exact: a process that another test starts could inherit the socket.
+func descriptors(boundTo port: UInt16) throws -> Int {
+  try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").compactMap(Int32.init).count
+  {
+    descriptor in
+    var (address, size) = (sockaddr_in(), socklen_t(MemoryLayout<sockaddr_in>.size))
+    let result = withUnsafeMutablePointer(to: &address) {
+      $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(descriptor, $0, &size) }
+    }
+    return result == 0 && address.sin_family == AF_INET && address.sin_port == port.bigEndian
+  }
+}

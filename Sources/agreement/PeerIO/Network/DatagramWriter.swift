@@ -29,6 +29,9 @@ package final class DatagramWriter: ChannelOutboundHandler {
     self.lost = lost
   }
 
+  /// For a writer that no pipeline has taken.
+  deinit { closeDescriptor() }
+
   /// NIO completes `promise` before it removes the handlers (swift-nio, `BaseSocketChannel.close0`), and the caller may
   /// bind the port again at once.
   package func close(
@@ -84,6 +87,9 @@ extension DatagramBootstrap {
     let bootstrap = DatagramBootstrap(group: loop).channelInitializer { channel in
       channel.eventLoop.makeCompletedFuture {
         try prepare(channel, DatagramWriter(socket, lost: lost))
+      }.flatMapError { error in
+        // NIO leaves the socket open if the initializer fails (swift-nio, `DatagramBootstrap.withNewChannel`).
+        channel.close().flatMapThrowing { () -> Void in throw error }
       }
     }
     do {

@@ -185,19 +185,19 @@ public final class PeerHost: Service, Sendable {
     let datagrams = try await DatagramEndpoint.bind(
       to: configuration.listen, on: loop, onLost: { engine.metrics.lostDatagram() },
       onReceive: { engine.receive($0) })
-    let streams = try StreamTransport(
-      me: engine.nodeID, leaf: leaf, on: loop, resolver: engine.resolver,
-      proxy: configuration.proxy, strangers: strangers,
-      authenticator: PeerAuthenticator.make(clusterSet: identity.genesis.id) { cluster, node in
-        engine.authority(of: cluster, node)
-      }, onEvent: { engine.receive($0) })
     do {
+      let streams = try StreamTransport(
+        me: engine.nodeID, leaf: leaf, on: loop, resolver: engine.resolver,
+        proxy: configuration.proxy, strangers: strangers,
+        authenticator: PeerAuthenticator.make(clusterSet: identity.genesis.id) { cluster, node in
+          engine.authority(of: cluster, node)
+        }, onEvent: { engine.receive($0) })
       _ = try await streams.listen(on: configuration.listen)
+      return PeerEngine.Transports(datagrams: datagrams, streams: streams)
     } catch {
       await datagrams.close()
       throw error
     }
-    return PeerEngine.Transports(datagrams: datagrams, streams: streams)
   }
 
   /// A fresh leaf for the API over TCP: the peer's own, so that its CA vouches for it.

@@ -1,5 +1,4 @@
 import Base
-import Foundation
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -24,19 +23,6 @@ final class Inbox<Element: Sendable>: Sendable {
 }
 
 let loop6 = IPAddress(v6: 1)
-
-/// The number of this process's descriptors that are IPv4 sockets with this local port.
-private func descriptors(boundTo port: UInt16) throws -> Int {
-  try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").compactMap(Int32.init).count
-  {
-    descriptor in
-    var (address, size) = (sockaddr_in(), socklen_t(MemoryLayout<sockaddr_in>.size))
-    let result = withUnsafeMutablePointer(to: &address) {
-      $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(descriptor, $0, &size) }
-    }
-    return result == 0 && address.sin_family == AF_INET && address.sin_port == port.bigEndian
-  }
-}
 
 @Suite("UDP endpoint", .adapter)
 final class NetworkDatagramTests: Sendable {
@@ -72,7 +58,6 @@ final class NetworkDatagramTests: Sendable {
     try await group.shutdownGracefully()
   }
 
-  /// Counts descriptors instead of binding again: a process that another test starts could inherit the socket.
   @Test("the port is free when closing completes")
   func closing() async throws {
     let (port, loop) = (UInt16(try freePort()), group.next())
@@ -84,6 +69,21 @@ final class NetworkDatagramTests: Sendable {
       channel.close().flatMapThrowing { try descriptors(boundTo: port) }
     }.get()
     #expect(left == 0)
+    try await group.shutdownGracefully()
+  }
+
+  @Test("the port is free after a channel could not be prepared", arguments: [false, true])
+  func failedPreparation(addsWriter: Bool) async throws {
+    let (port, loop) = (UInt16(try freePort()), group.next())
+    await #expect(throws: NetworkError.self) {
+      _ = try await DatagramBootstrap.bind(
+        IPEndpoint(loopback, port: port), on: loop, lost: {},
+        { channel, writer in
+          if addsWriter { try channel.pipeline.syncOperations.addHandler(writer) }
+          throw ChannelError.operationUnsupported
+        })
+    }
+    #expect(try descriptors(boundTo: port) == 0)
     try await group.shutdownGracefully()
   }
 
