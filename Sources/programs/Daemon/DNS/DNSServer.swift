@@ -34,6 +34,7 @@ public final class DNSServer: Sendable {
     var each: Set<IPEndpoint> = []
     /// The sockets of those that are bound.
     var sockets: [IPEndpoint: any Channel] = [:]
+    var isStopped = false
   }
 
   private let wildcards = Mutex<[IPEndpoint]>([])
@@ -204,7 +205,7 @@ public final class DNSServer: Sendable {
       ]
       try channel.pipeline.syncOperations.addHandlers(handlers)
     }
-    try await loop.submit { bound.value.channels.append(channel) }.get()
+    try await keep(channel)
     return channel
   }
 
@@ -227,7 +228,20 @@ public final class DNSServer: Sendable {
         ChannelOptions.Types.SocketOption(level: .ipv6, name: .ipv6_v6only), value: 1)
     }
     let channel = try await bootstrap.bind(to: address).get()
-    try await loop.submit { bound.value.channels.append(channel) }.get()
+    try await keep(channel)
+  }
+
+  /// Notes a socket for `stop` to close. Closes it and throws if the server has stopped while it was being bound.
+  private func keep(_ channel: any Channel) async throws {
+    let bound = state
+    let isKept = try await loop.submit {
+      if bound.value.isStopped { return false }
+      bound.value.channels.append(channel)
+      return true
+    }.get()
+    guard !isKept else { return }
+    try? await channel.close()
+    throw CancellationError()
   }
 
   /// Forwards the other names of the host's own programs from now on.
@@ -252,6 +266,7 @@ public final class DNSServer: Sendable {
     }
     let bound = state
     let channels = try? await loop.submit {
+      bound.value.isStopped = true
       defer { bound.value.channels = [] }
       return bound.value.channels
     }.get()

@@ -105,6 +105,19 @@ import Testing
     await server.stop()
   }
 
+  /// A host's peer binds new addresses in a task that `stop` does not wait for.
+  @Test func aSocketThatIsBoundAfterTheStopIsClosed() async throws {
+    let server = DNSServer(
+      on: MultiThreadedEventLoopGroup.singleton.next(), registry: MetricsRegistry(),
+      setting: "standalone.dns.listen")
+    let port = UInt16(try await start(server))
+    #expect(try descriptors(boundTo: port) > 0)
+    await server.stop()
+    let address = try #require(IPEndpoint("127.0.0.1:\(port)"))
+    await #expect(throws: DNSServerError.self) { try await server.start([address]) }
+    #expect(try descriptors(boundTo: port) == 0)
+  }
+
   // MARK: One connection, in virtual time
 
   struct Connection {
