@@ -138,7 +138,7 @@ public final class Gateway: Sendable {
     if state.lock.withLock({ $0.tendDevices() }) { inbox.event.signal() }
   }
 
-  /// Says goodbye on every session, removes the devices, joins the threads. The port is free after.
+  /// Says goodbye on every session, removes the devices, joins the threads. The port closes with the last reference.
   public func stop() { stop(lingering: {}) }
 
   /// Stops, and runs `lingering` after the goodbye. Meanwhile the packets that remote gateways sent before they heard
