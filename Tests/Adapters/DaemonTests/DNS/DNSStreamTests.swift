@@ -114,7 +114,8 @@ import Testing
     #expect(try descriptors(boundTo: port) > 0)
     await server.stop()
     let address = try #require(IPEndpoint("127.0.0.1:\(port)"))
-    await #expect(throws: DNSServerError.self) { try await server.start([address]) }
+    let error = await #expect(throws: DNSServerError.self) { try await server.start([address]) }
+    #expect(error?.cause == NetworkError(CancellationError(), at: "tcp \(address)"))
     #expect(try descriptors(boundTo: port) == 0)
   }
 

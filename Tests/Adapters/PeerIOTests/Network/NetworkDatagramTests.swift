@@ -75,12 +75,13 @@ final class NetworkDatagramTests: Sendable {
   @Test("the port is free after a channel could not be prepared", arguments: [false, true])
   func failedPreparation(addsWriter: Bool) async throws {
     let (port, loop) = (UInt16(try freePort()), group.next())
-    await #expect(throws: NetworkError.self) {
+    let (address, cause) = (IPEndpoint(loopback, port: port), ChannelError.operationUnsupported)
+    await #expect(throws: NetworkError(cause, at: "udp \(address)")) {
       _ = try await DatagramBootstrap.bind(
-        IPEndpoint(loopback, port: port), on: loop, lost: {},
+        address, on: loop, lost: {},
         { channel, writer in
           if addsWriter { try channel.pipeline.syncOperations.addHandler(writer) }
-          throw ChannelError.operationUnsupported
+          throw cause
         })
     }
     #expect(try descriptors(boundTo: port) == 0)
