@@ -203,6 +203,25 @@ import Testing
     #expect(world.published().count == 1)
   }
 
+  @Test(arguments: [true, false])
+  mutating func aPeerWithAnOldCopyWithdrawsNoPublishedEndpoint(wasPublished: Bool) throws {
+    let earlier = world.pass()
+    let address = try #require(earlier.plan?.endpoints[World.db]?.first?.address)
+    // The new process lacks the earlier writes, and the node has not confirmed the endpoint to it.
+    world.restart()
+    var doubt = Doubt()
+    doubt.slices["blue"] = .init(awaited: ["b", "c"], isReadOnly: true)
+    (world.standing, world.doubt) = (.unconfirmed, doubt)
+    world.report.unserved = [World.db: [address]]
+    #expect(world.publish().exportWrites.isEmpty)
+    if wasPublished { world.apply(earlier.exportWrites) }
+    (world.standing, world.doubt) = (.confirmed, nil)
+    for _ in 0..<2 {
+      world.apply(world.pass().writes)
+      #expect(world.published().map(\.ready) == [wasPublished])
+    }
+  }
+
   @Test mutating func inheritedImportsAnswerWhileTheyDifferFromTheState() throws {
     try inherit()
     world.standing = .unconfirmed

@@ -403,7 +403,10 @@ public struct Controller: Sendable {
       publish(spreads.withdrawals(outside: readOnly), outside: readOnly, effects: &effects)
     }
     guard mayPublish || isAlone else { return }
-    var writes = exports.writes(report, view, drafted, now: now)
+    // The view still has the drafts that were just dropped. They can hide endpoints that other clusters use.
+    var current = view
+    if !drafts.changed.isEmpty { _ = current.update(paths: drafts.changed.sorted(), from: drafted) }
+    var writes = exports.writes(report, current, drafted, now: now)
     schedule.request(at: exports.nextPublication)
     if !pass.local.isComplete { writes.removeAll { $0.value == nil } }
     for write in writes where readOnly.contains(write.scope) { drafts.add(write, over: registers) }
