@@ -163,6 +163,20 @@ import Testing
     #expect(world.now.instant - start == withdrawalTime)
   }
 
+  @Test mutating func theTimeOfAWithdrawalCountsFromWhenThePeerCanSignIt() {
+    var doubt = Doubt()
+    doubt.slices["blue"] = .init(awaited: ["b", "c"], isReadOnly: true)
+    (world.standing, world.doubt) = (.unconfirmed, doubt)
+    world.local.services = LocalServices()
+    #expect(served(world.publish()) == [old] && offered.count == 1)
+    world.advance(withdrawalTime - .seconds(1))
+    (world.standing, world.doubt) = (.confirmed, nil)
+    #expect(served(world.publish()) == [old] && offered.isEmpty)
+    let start = world.now.instant
+    #expect(served(world.nextPass()).isEmpty)
+    #expect(world.now.instant - start == withdrawalTime)
+  }
+
   @Test mutating func aLongerTTLKeepsAnEndpointLonger() {
     world.set("slice/blue/dns", ["ttl": "5s"])
     world.local.services = LocalServices()

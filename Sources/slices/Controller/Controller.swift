@@ -405,7 +405,10 @@ public struct Controller: Sendable {
     guard mayPublish || isAlone else { return }
     // The view still has the drafts that were just dropped. They can hide endpoints that other clusters use.
     var current = view
-    if !drafts.changed.isEmpty { _ = current.update(paths: drafts.changed.sorted(), from: drafted) }
+    if !drafts.changed.isEmpty {
+      _ = current.update(paths: drafts.changed.sorted(), from: drafted)
+      exports.restartWithdrawals(now: now.instant)
+    }
     var writes = exports.writes(report, current, drafted, now: now)
     schedule.request(at: exports.nextPublication)
     if !pass.local.isComplete { writes.removeAll { $0.value == nil } }

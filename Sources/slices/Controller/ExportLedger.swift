@@ -291,6 +291,14 @@ struct ExportLedger: Sendable {
     return touched
   }
 
+  /// Counts all withdrawals as unpublished again, because other clusters have not seen those that were only drafted.
+  mutating func restartWithdrawals(now: Instant) {
+    for (address, withdrawal) in withdrawals where withdrawal.isPublished {
+      withdrawals[address] = Withdrawal(
+        endpoint: withdrawal.endpoint, end: now + Self.publicationTimeout)
+    }
+  }
+
   /// - Returns: the services whose successors have changed.
   private mutating func passOn(
     _ changed: Set<ServiceName>, _ withdrawn: [ServiceName: [ExportedEndpoint]],
