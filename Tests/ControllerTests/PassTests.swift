@@ -138,6 +138,16 @@ import Testing
     #expect(world.pass().notInForce == [])
   }
 
+  @Test mutating func aFollowerThatWasAloneStillWaitsForItsLeadersExports() {
+    (world.heard, world.hasSibling, world.local.isLeader) = (["a"], true, false)
+    world.hearsSibling = false
+    for _ in 0..<2 { #expect(world.pass().notInForce == ["blue"]) }
+    (world.heard, world.hearsSibling) = (["a", "b", "c"], true)
+    for _ in 0..<2 { #expect(world.pass().notInForce == ["blue"]) }
+    world.apply(world.pass(of: "a", LocalCluster(services: world.local.services)).writes)
+    #expect(world.pass().notInForce == [])
+  }
+
   @Test mutating func aFailureIsReportedWhenItBeginsChangesAndEnds() {
     var reports: [String?] = []
     for reason in [nil, "no IPv6", "no IPv6", "no device", nil, nil] {
@@ -213,7 +223,9 @@ import Testing
     doubt.slices["blue"] = .init(awaited: ["b", "c"], isReadOnly: true)
     (world.standing, world.doubt) = (.unconfirmed, doubt)
     world.report.unserved = [World.db: [address]]
-    #expect(world.publish().exportWrites.isEmpty)
+    for _ in 0..<2 { #expect(world.pass().exportWrites.isEmpty) }
+    let drafted = world.controller.view.slices["blue"]?.service(World.db)?.export(of: "a")
+    #expect(drafted?.endpoints.map(\.ready) == [false])
     if wasPublished { world.apply(earlier.exportWrites) }
     (world.standing, world.doubt) = (.confirmed, nil)
     for _ in 0..<2 {

@@ -350,6 +350,8 @@ public struct Controller: Sendable {
     let prefersInherited = !inherited.isEmpty
     if !prefersInherited { effects.append(.serveNames(table)) }
     reportFailures(report.failures, pass.observation, effects: &effects)
+    // The view keeps these drafts for the rest of the pass, even if `publish` drops them.
+    let viewed = drafts.slices
     publish(report, pass, now: now, effects: &effects)
     awaited.formUnion(pass.observation.change?.slices ?? Set(view.slices.keys))
     var inForce: [Effect] = []
@@ -359,7 +361,7 @@ public struct Controller: Sendable {
       // One peer's report counts for its cluster, so a follower waits for the leader's exports.
       if !pass.local.isLeader {
         unserved.formUnion(exports.unpublished(among: awaited, unserved: report.unserved, view))
-        unserved.formUnion(awaited.filter { drafts.all[.slice($0)]?.isEmpty == false })
+        unserved.formUnion(awaited.intersection(viewed.union(drafts.slices)))
       }
       awaited.formIntersection(unserved)
       inForce = [.reportInForce(version: pass.peer.version, except: unserved)]

@@ -32,6 +32,11 @@ struct ExportDrafts: Sendable {
   /// The paths whose drafts have changed since the view was last updated.
   var changed: Set<String> = []
 
+  /// The slices that have drafts.
+  var slices: Set<String> {
+    Set(all.compactMap { if case .slice(let name) = $0, !$1.isEmpty { name } else { nil } })
+  }
+
   mutating func add(_ write: RegisterWrite, over signed: RegisterMirror) {
     let isSigned = signed.value(write.path, in: write.scope) == write.value
     all[write.scope, default: [:]][write.path] = isSigned ? .none : .some(write.value)
