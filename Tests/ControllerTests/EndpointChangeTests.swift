@@ -163,17 +163,37 @@ import Testing
     #expect(world.now.instant - start == withdrawalTime)
   }
 
-  @Test mutating func theTimeOfAWithdrawalCountsFromWhenThePeerCanSignIt() {
-    var doubt = Doubt()
-    doubt.slices["blue"] = .init(awaited: ["b", "c"], isReadOnly: true)
-    (world.standing, world.doubt) = (.unconfirmed, doubt)
+  @Test(arguments: [6, 8, 59])
+  mutating func theTimeOfAWithdrawalCountsFromWhenThePeerCanSignIt(seconds: Int) {
+    world.forbidSigning()
     world.local.services = LocalServices()
     #expect(served(world.publish()) == [old] && offered.count == 1)
-    world.advance(withdrawalTime - .seconds(1))
+    #expect(served(world.pass(after: .seconds(seconds))) == [old])
     (world.standing, world.doubt) = (.confirmed, nil)
     #expect(served(world.publish()) == [old] && offered.isEmpty)
     let start = world.now.instant
-    #expect(served(world.nextPass()).isEmpty)
+    while served(world.nextPass()) == [old] {}
+    #expect(world.now.instant - start == withdrawalTime)
+    #expect(served(world.pass()).isEmpty)
+  }
+
+  @Test mutating func anEndpointEndsAfterAMinuteIfItsWithdrawalIsNeverSigned() {
+    world.forbidSigning()
+    world.local.services = LocalServices()
+    world.publish()
+    #expect(served(world.pass(after: .seconds(59))) == [old])
+    #expect(served(world.pass(after: .seconds(1))).isEmpty)
+  }
+
+  @Test mutating func aSignedWithdrawalKeepsItsTimeWhileThePeerDrafts() {
+    world.local.services = LocalServices()
+    world.publish()
+    let start = world.now.instant
+    world.forbidSigning()
+    world.local.services = World.services([new])
+    world.advance(.seconds(3))
+    #expect(served(world.publish()) == [old, new])
+    #expect(served(world.nextPass()) == [new])
     #expect(world.now.instant - start == withdrawalTime)
   }
 

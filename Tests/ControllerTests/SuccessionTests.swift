@@ -116,6 +116,27 @@ import Testing
     #expect(reached(after: 11) == [3, 4])
   }
 
+  @Test mutating func anAddressDoesNotReturnFromItsSuccessorToAnUnsignedWithdrawal() {
+    lag()
+    world.forbidSigning()
+    select([3, 4])
+    #expect(reached(after: 7) == [3, 4])
+    select([])
+    #expect(reached().isEmpty)
+  }
+
+  @Test mutating func aSuccessorDoesNotWaitUntilThePeerCanSign() throws {
+    lag()
+    world.forbidSigning()
+    select([3, 4])
+    let start = world.now.instant
+    #expect(reached() == [1, 2])
+    let plan = try #require(world.nextPass()?.plan)
+    #expect(plan.succeededEndpoints == known && plan.changedServices.contains(World.db))
+    #expect(world.now.instant - start == .seconds(7))
+    #expect(reached(after: 120) == [3, 4] && Set(world.published().map(\.address)) == known)
+  }
+
   @Test mutating func aSuccessorThatFailsItsProbesIsReplaced() throws {
     lag()
     run([3, 4])

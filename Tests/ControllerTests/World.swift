@@ -125,6 +125,13 @@ struct World {
     controller = Controller(controller.configuration, allocators: persisted)
   }
 
+  /// Makes the slice read-only, as it is for a restarted peer that has heard no other member.
+  mutating func forbidSigning() {
+    var waiting = Doubt()
+    waiting.slices["blue"] = .init(awaited: ["b", "c"], isReadOnly: true)
+    (standing, doubt) = (.unconfirmed, waiting)
+  }
+
   mutating func advance(_ duration: Duration) {
     now.instant = now.instant + duration
     now.wallMilliseconds += UInt64(duration.nanoseconds / 1_000_000)

@@ -274,7 +274,9 @@ public struct Controller: Sendable {
     }
     // Not earlier: a lag that began before the first services were read would hold none of their addresses.
     lagging.update(reachability, peer: peer, now: now.instant)
-    let changed = exports.update(services, local, observation, lagging: lagging, now: now.instant)
+    let changed = exports.update(
+      services, local, observation, lagging: lagging,
+      unsigned: drafts.slices.union(peer.readOnlySlices), now: now.instant)
     if peer.standing == .confirmed { exports.forgetFormerSlices(view) }
     // An address must be on disk before any node or cluster learns of it.
     if let allocators = exports.unsavedAllocators() { effects.append(.persist(allocators)) }
@@ -357,7 +359,7 @@ public struct Controller: Sendable {
     var inForce: [Effect] = []
     if !report.isLagging, !report.hasInherited, pass.peer.standing.mayPublish {
       var unserved = pass.unconnected.union(report.unsettled).union(report.failures.keys)
-      unserved.formUnion(pass.peer.doubt.slices.filter(\.value.isReadOnly).keys)
+      unserved.formUnion(pass.peer.readOnlySlices)
       // One peer's report counts for its cluster, so a follower waits for the leader's exports.
       if !pass.local.isLeader {
         unserved.formUnion(exports.unpublished(among: awaited, unserved: report.unserved, view))
@@ -392,9 +394,7 @@ public struct Controller: Sendable {
     let mayPublish = pass.local.isLeader && !report.mayBeReplaced && pass.peer.standing.mayPublish
     let isAlone =
       !pass.local.isLeader && pass.peer.standing.mayPublish && pass.peer.isAlone(in: cluster)
-    let unsigned =
-      isAlone
-      ? Array(view.slices.keys) : Array(pass.peer.doubt.slices.filter(\.value.isReadOnly).keys)
+    let unsigned = isAlone ? Set(view.slices.keys) : pass.peer.readOnlySlices
     let readOnly = Set(unsigned.map(Scope.slice))
     drafts.keep { (pass.local.isLeader || isAlone) && readOnly.contains($0) }
     // The registers that another peer has written or returned may differ for any service.
@@ -407,10 +407,7 @@ public struct Controller: Sendable {
     guard mayPublish || isAlone else { return }
     // The view still has the drafts that were just dropped. They can hide endpoints that other clusters use.
     var current = view
-    if !drafts.changed.isEmpty {
-      _ = current.update(paths: drafts.changed.sorted(), from: drafted)
-      exports.restartWithdrawals(now: now.instant)
-    }
+    if !drafts.changed.isEmpty { _ = current.update(paths: drafts.changed.sorted(), from: drafted) }
     var writes = exports.writes(report, current, drafted, now: now)
     schedule.request(at: exports.nextPublication)
     if !pass.local.isComplete { writes.removeAll { $0.value == nil } }

@@ -33,8 +33,11 @@ struct ExportLedger: Sendable {
   private struct Withdrawal: Sendable {
     var endpoint: ExportedEndpoint
     var end: Instant
-    /// True once the registers no longer offer the endpoint.
+    /// True once the signed registers no longer offer the endpoint.
     var isPublished = false
+    /// The time from which a successor may take the address; `nil` once it has come. It counts from a draft too, because
+    /// a peer can wait a long time for the members that let it sign.
+    var handover: Instant? = .distantFuture
     /// True if it left its service while it was ready, as by a new selector. It most likely still serves.
     var wasReady = false
   }
@@ -83,8 +86,10 @@ struct ExportLedger: Sendable {
   }
   var succeededAddresses: Set<IPAddress> { successions.addresses }
 
-  /// The time at which the next withdrawn endpoint stops being served.
-  var nextDeadline: Instant { withdrawals.values.map(\.end).reduce(min(nextRelease, retryAt), min) }
+  /// The time at which the next withdrawn endpoint stops being served, or can get a successor.
+  var nextDeadline: Instant {
+    withdrawals.values.reduce(min(nextRelease, retryAt)) { min($0, $1.end, $1.handover ?? $1.end) }
+  }
 
   /// The time at which old Pods have to be published as terminating, the health of an endpoint changes, or an alias is free.
   var nextPublication: Instant {
@@ -122,10 +127,11 @@ struct ExportLedger: Sendable {
 
   /// Plans the exports of the services that the platform has read.
   ///
+  /// - Parameter unsigned: the slices in which other clusters may know other exports of this cluster than the view has.
   /// - Returns: the services whose `endpoints` may have changed.
   mutating func update(
     _ services: LocalServices, _ local: LocalCluster, _ observation: Observation,
-    lagging: LaggingMembers, now: Instant
+    lagging: LaggingMembers, unsigned: Set<String>, now: Instant
   ) -> Changes<ServiceName> {
     let view = observation.view
     if let present = local.nodes ?? nodes, present != nodes || observation.hasSliceChanges {
@@ -158,10 +164,12 @@ struct ExportLedger: Sendable {
       touched.formUnion(examined)
       adoptWithdrawals(of: touched, now: now)
     }
-    touched.formUnion(endWithdrawals(view, now: now))
-    let withdrawn = Dictionary(grouping: withdrawals.values.map(\.endpoint), by: \.service)
-    touched.formUnion(passOn(touched, withdrawn, lagging, observation, now: now))
+    touched.formUnion(endWithdrawals(view, unsigned: unsigned, now: now))
+    touched.formUnion(passOn(touched, lagging, observation, now: now))
     let (succeeded, reserved) = (successions.addresses, successions.reserved)
+    // An address does not return from its successor: another workload may have the old target by then.
+    withdrawals = withdrawals.filter { $1.handover != nil || !succeeded.contains($0) }
+    let withdrawn = Dictionary(grouping: withdrawals.values.map(\.endpoint), by: \.service)
     for service in touched {
       let all =
         (entries[service]?.endpoints ?? []) + (successions.endpoints[service] ?? [])
@@ -266,11 +274,13 @@ struct ExportLedger: Sendable {
 
   /// Starts the time of withdrawals that have been published, and ends those whose time is over.
   ///
-  /// - Returns: the services that lost a withdrawn endpoint.
-  private mutating func endWithdrawals(_ view: ClustersetView, now: Instant) -> Set<ServiceName> {
+  /// - Returns: the services that lost a withdrawn endpoint, or may pass its address on now.
+  private mutating func endWithdrawals(_ view: ClustersetView, unsigned: Set<String>, now: Instant)
+    -> Set<ServiceName>
+  {
     var touched: Set<ServiceName> = []
     var offered: [ServiceName: Set<IPAddress>] = [:]
-    for (address, withdrawal) in withdrawals {
+    for (address, var withdrawal) in withdrawals {
       let service = withdrawal.endpoint.service
       guard now < withdrawal.end, let slice = view.slices[withdrawal.endpoint.slice],
         slice.allowsExport(of: service, by: cluster), isInOwnBlock(address, of: slice)
@@ -281,30 +291,30 @@ struct ExportLedger: Sendable {
       }
       if offered[service] == nil { offered[service] = readyAddresses(of: service, in: slice) }
       // An address is offered again if the state was an old copy, or if another leader has published it.
-      let isPublished = offered[service]?.contains(address) != true
-      guard isPublished != withdrawal.isPublished else { continue }
-      withdrawals[address] = Withdrawal(
-        endpoint: withdrawal.endpoint,
-        end: now + (isPublished ? slice.withdrawalTime : Self.publicationTimeout),
-        isPublished: isPublished)
+      let isOffered = offered[service]?.contains(address) == true
+      let isPublished = !isOffered && (withdrawal.isPublished || !unsigned.contains(slice.name))
+      if exchange(&withdrawal.isPublished, with: isPublished) != isPublished {
+        withdrawal.end = now + (isPublished ? slice.withdrawalTime : Self.publicationTimeout)
+      }
+      if !isOffered { withdrawal.wasReady = false }
+      if let handover = withdrawal.handover, handover <= now {
+        withdrawal.handover = nil
+        touched.insert(service)
+      } else if let handover = withdrawal.handover {
+        withdrawal.handover = isOffered ? .distantFuture : min(handover, now + slice.withdrawalTime)
+      }
+      withdrawals[address] = withdrawal
     }
     return touched
   }
 
-  /// Counts all withdrawals as unpublished again, because other clusters have not seen those that were only drafted.
-  mutating func restartWithdrawals(now: Instant) {
-    for (address, withdrawal) in withdrawals where withdrawal.isPublished {
-      withdrawals[address] = Withdrawal(
-        endpoint: withdrawal.endpoint, end: now + Self.publicationTimeout)
-    }
-  }
-
   /// - Returns: the services whose successors have changed.
   private mutating func passOn(
-    _ changed: Set<ServiceName>, _ withdrawn: [ServiceName: [ExportedEndpoint]],
-    _ lagging: LaggingMembers, _ observation: Observation, now: Instant
+    _ changed: Set<ServiceName>, _ lagging: LaggingMembers, _ observation: Observation, now: Instant
   ) -> Set<ServiceName> {
     let view = observation.view
+    let withdrawn = Dictionary(
+      grouping: withdrawals.values.filter { $0.handover != nil }.map(\.endpoint), by: \.service)
     var next = exchange(&successions, with: Successions())
     // The published health of a successor may have changed.
     let republished = next.endpoints.keys.filter { name in

@@ -93,6 +93,9 @@ public struct PeerSnapshot: Sendable {
 
   var heardClusters: Set<String> { Set(members.lazy.filter(\.isHeard).map(\.cluster)) }
 
+  /// The slices in which this peer must not sign yet.
+  var readOnlySlices: Set<String> { Set(doubt.slices.filter(\.value.isReadOnly).keys) }
+
   /// The clusters with a peer that is heard and has its API server.
   var ableClusters: Set<String> {
     Set(members.lazy.filter { $0.isHeard && $0.hasAPIServer }.map(\.cluster))
