@@ -1,5 +1,7 @@
 """The commands of the pages in docs/start and docs/guides work as they are written (see lab/guides.py)."""
 
+import re
+
 import pytest
 
 from lab import guides
@@ -54,6 +56,15 @@ mkdir /media/usb
 def test_every_guide_is_run():
     pages = {page.stem for page in (guides.ROOT / "docs/guides").glob("*.md") if page.read_text().startswith("# ")}
     assert pages == {*ON_HOSTS, *ON_CLUSTERS, *ON_THEIR_OWN}
+
+
+def test_the_upgrade_guide_gives_the_old_package_only_commands_that_it_has():
+    before, _ = guides.script("docs/guides/upgrade.md", "Hosts").split("apt install")
+    commands = {f"command {words}" for words in re.findall(r"\bstarling(?: [a-z]+(?=\s))+", before)}
+    surfaces = list(guides.ROOT.glob("Tests/Releases/*/surface.txt"))
+    assert commands and surfaces
+    for surface in surfaces:
+        assert not commands - set(surface.read_text().splitlines()), surface.parent.name
 
 
 def test_the_tour_and_the_tutorial():
