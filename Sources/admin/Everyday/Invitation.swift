@@ -17,9 +17,12 @@ package struct Invitation: Sendable {
   }
 
   /// Returns the token and its slice.
-  package func run() async throws -> (token: MadeToken, slice: String) {
+  ///
+  /// A slice with a primary or further blocks takes no member whose release is unknown. Then `remaining` is the command
+  /// that adds the cluster once it has joined.
+  package func run() async throws -> (token: MadeToken, slice: String, remaining: String?) {
     try ArgumentRules.check(name: request.cluster, "the host's name")
-    let (name, membership) = try await session.withPeer { client in
+    let (name, membership, mustJoinFirst) = try await session.withPeer { client in
       let members = try await client.get("/v1/members", as: [APIMember].self)
       guard !members.contains(where: { $0.cluster == request.cluster }) else {
         throw AdminError(
@@ -28,22 +31,36 @@ package struct Invitation: Sendable {
             "Choose another name. If that host was rebuilt, use the token of: starling replace \(request.cluster)"
         )
       }
-      return try choose(in: try await session.signingState(client).snapshot.admitting(request))
+      let snapshot = try await session.signingState(client).snapshot.admitting(request)
+      let (name, membership) = try choose(in: snapshot)
+      let mustJoinFirst = (try? SliceWork.join(name, membership, snapshot)) == nil
+      if mustJoinFirst {
+        _ = try SliceWork.join(name, membership, snapshot.joining(request.cluster))
+      }
+      return (name, membership, mustJoinFirst)
     }
     func join() async throws {
       try await session.change(ChangeRequest(isConfirmed: true)) { snapshot throws(AdminError) in
-        let isPreview = session.options.preview != nil
-        return try SliceWork.join(
-          name, membership, isPreview ? try snapshot.admitting(request) : snapshot)
+        var snapshot = snapshot
+        if session.options.preview != nil { snapshot = try snapshot.admitting(request) }
+        if mustJoinFirst { snapshot = snapshot.joining(request.cluster) }
+        return try SliceWork.join(name, membership, snapshot)
       }
     }
     if session.options.preview != nil {
-      session.note("it would also create a join token for \(request.cluster)")
+      session.note(
+        mustJoinFirst
+          ? "it would only create a join token; this change is a second step, once \(request.cluster) has joined"
+          : "it would also create a join token for \(request.cluster)")
       try await join()
     }
     let token = try await session.makeToken(request)
+    if mustJoinFirst {
+      let options = (membership.namespaces ?? []).map { " --namespace '\($0)'" }.joined()
+      return (token, name, "starling slice join \(name) \(request.cluster)\(options)")
+    }
     try await session.quietly(join)
-    return (token, name)
+    return (token, name, nil)
   }
 
   private func choose(in snapshot: RegisterSnapshot) throws(AdminError) -> (String, SliceMembership)
@@ -65,8 +82,6 @@ package struct Invitation: Sendable {
         "the members of slice \(name) do not have the same namespaces",
         fix: "Name those of \(request.cluster) with --namespace, or all with --namespace '*'.")
     }
-    let membership = SliceMembership(cluster: request.cluster, namespaces: chosen)
-    _ = try SliceWork.join(name, membership, snapshot)
-    return (name, membership)
+    return (name, SliceMembership(cluster: request.cluster, namespaces: chosen))
   }
 }

@@ -57,6 +57,16 @@ public struct RegisterSnapshot: Sendable {
     return next
   }
 
+  /// Returns the snapshot as it will be once a cluster has joined with this release. It is for the same plans.
+  package func joining(_ cluster: String) -> RegisterSnapshot {
+    let peer = ClusterInfo.Peer(
+      key: PublicKey(words: (0, 0, 0, 0)), addresses: [], abilities: .current)
+    let info = ClusterInfo(certificateAuthority: [], peers: [peer])
+    var next = self
+    next.table.apply([RegisterWrite(path: SlicePath.clusterInfo(cluster).text, value: info.value)])
+    return next
+  }
+
   /// Adds a changeset that was signed here and has not reached the peer yet, so that the next one
   /// follows it instead of making its dots again.
   public mutating func include(_ changeset: Changeset) {

@@ -40,15 +40,18 @@ struct Invite: AsyncParsableCommand {
     if let out = token.out { try TextFile.checkCanCreate(out) }
     var invitation = Invitation(token.request(for: name), session)
     (invitation.slice, invitation.namespaces) = (slice, namespace)
-    let (made, slice) = try await invitation.run()
+    let (made, slice, remaining) = try await invitation.run()
     let end = made.notAfter.map { " before \($0)" } ?? ""
-    guard Terminal.isTerminal(.output), token.out == nil, !token.output.isStructured else {
+    let invited = "\(name) is invited\(remaining == nil ? " to slice \(slice)" : "")"
+    if Terminal.isTerminal(.output), token.out == nil, !token.output.isStructured {
+      session.print("\(invited). Run there as root\(end):\n\nstarling up \(made.token.text)\n")
+    } else {
       try session.hand(out: [made], to: token.out, token.output)
-      return session.note(
-        "\(name) is invited to slice \(slice). Run there\(end): starling up INVITATION")
+      session.note("\(invited). Run there\(end): starling up INVITATION")
     }
-    session.print(
-      "\(name) is invited to slice \(slice). Run there as root\(end):\n\nstarling up \(made.token.text)\n"
+    guard let remaining else { return }
+    session.note(
+      "warning: slice \(slice) needs features that earlier releases lack, so it takes \(name) only after it has joined. Then run, at the same peer: \(remaining)"
     )
   }
 }
