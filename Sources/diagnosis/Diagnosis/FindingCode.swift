@@ -218,7 +218,7 @@ public enum FindingCode: String, CaseIterable, Sendable {
   /// itself or to an earlier member.
   /// Correct the clusters' `ranges`. If they share the network, give both the same label `network`.
   case endpointOverlap = "EndpointOverlap"
-  /// No cluster has a ready endpoint of an exported service.
+  /// No cluster has a ready endpoint of an exported service, or the order of its traffic policy has none of its exporters.
   /// Check that it has Pods and that they are ready. On a host, check `ready` in the services file. A new endpoint also waits
   /// until its node or host serves it.
   case noReadyEndpoints = "NoReadyEndpoints"

@@ -33,7 +33,7 @@ public enum SliceDiagnosis {
       }
       let primaries = PrimaryDiagnosis(
         slice: slice, drained: view.drained, reachability: reachability[slice.name])
-      out += withoutAccessAbilities(in: slice, view) + primaries.findings
+      out += withoutAccessAbilities(in: slice, view) + primaries.findings + outsideOfOrders(slice)
       if !slice.primaries.isEmpty { out += withoutPrimaries(in: slice, view) }
       for (service, drains) in slice.drains.sorted(by: { $0.key < $1.key }) {
         for cluster in drains.keys.sorted() where slice.member(cluster) != nil {
@@ -66,6 +66,27 @@ public enum SliceDiagnosis {
           facts: Facts(slice: first)
         ).attributed(to: $0)
       }
+  }
+
+  /// Reports the services whose order names only clusters that do not export them, so that no client reaches them.
+  private static func outsideOfOrders(_ slice: SliceView) -> [Finding] {
+    slice.services.compactMap { service in
+      guard slice.primaries[service.service] == nil,
+        let policy = slice.traffic.policy(for: service), policy.weights.isEmpty,
+        policy.order.allSatisfy({
+          if case .cluster(let name) = $0 { service.export(of: name) == nil } else { false }
+        })
+      else { return nil }
+      let order = policy.order.prefix(8).map(\.description).joined(separator: ", ")
+      var finding = Finding(
+        .noReadyEndpoints, "service/\(service.service)",
+        "its traffic policy in slice \(slice.name) has only clusters that do not export it: \(order)"
+      ).attributed(to: "")
+      let exporters = service.clusters.prefix(8).joined(separator: ", ")
+      finding.advice = "Export it there, or add one of its exporters to the order: \(exporters)."
+      finding.command = "starling slice edit \(slice.name)"
+      return finding
+    }
   }
 
   /// A plan refuses such members, but a package manager or Helm can take a release back.
