@@ -1,10 +1,14 @@
 """A name with one primary on hosts, and `starling switch`."""
 
+import json
+import re
+import shlex
 import time
 
 import pytest
 
 from lab import primaries, replicated_database
+from lab.clusters import eventually
 from lab.connections import PORTS
 from lab.testbed import Server
 from lab.testbed_hosts import Hosts
@@ -63,6 +67,51 @@ def test_export_names_the_primary_of_servers_on_the_hosts_themselves(bed):
     bed.starling(*primaries.switch(bed, "us"))
     callers.wait_for("us")
     callers.assert_one_at_a_time(began)
+
+
+@pytest.mark.slow
+def test_a_host_is_invited_to_a_slice_with_a_primary(bed):
+    primaries.with_primary_in_eu(bed)
+    assert bed.attempt("invite", "ap", "--namespace=Not a name").returncode
+    assert "second step" in bed.starling("invite", "ap", "--plan")
+    invited = bed.attempt("invite", "ap")
+    assert invited.returncode == 0
+    remaining = shlex.split(re.search(r"at the same peer: starling (.*)", invited.stderr)[1])
+    assert "ap has not joined" in bed.attempt(*remaining).stderr
+
+    host = bed.lab.cluster("ap")
+    host.workload(bed.namespace)
+    (host.directory / "resolv.conf").write_text(f"nameserver {host.workloads[bed.namespace][2]}\n")
+    (host.directory / "nsswitch.conf").write_text("hosts: files dns\n")
+    host.start(invited.stdout.strip())
+    host.wait_joined()
+    eventually(lambda: bed.attempt(*remaining, "--plan").returncode == 0, 30, "us has the record of ap")
+    bed.starling(*remaining)
+    bed.call(primaries.DATABASE, "eu", ["ap"])
+
+
+@pytest.mark.slow
+def test_the_advice_for_a_removed_primary_moves_each_of_its_names(bed):
+    servers = [primaries.DATABASE, Server("cache")]
+    for server in servers:
+        bed.serve(server, "eu", "us")
+        bed.wait_until_served(server, "eu", "us")
+    bed.set_traffic(primaries=[{"service": bed.path(server), "cluster": "eu"} for server in servers])
+    callers = [bed.call(server, "eu") for server in servers]
+    assert "is the primary" not in bed.starling("delete", "cluster", "asia", "--force", "--plan")
+    assert "eu is the primary of shop/db" in bed.starling("delete", "cluster", "eu", "--force", "--yes")
+
+    refused = bed.attempt(*primaries.switch(bed, "us"))
+    assert refused.returncode == 1 and "eu has left the slice" in refused.stderr
+    findings = json.loads(bed.attempt("doctor", "-o", "json").stdout)["findings"]
+    advice = [finding["advice"] for finding in findings if finding["code"] == "NoPrimary"]
+    assert len(advice) == len(servers)
+    for text in advice:
+        bed.starling(*shlex.split(re.search(r"`starling (.*?)`", text)[1]), "--yes")
+    # Open connections to a removed member are not reset (docs/reference/known-issues.md).
+    for clients in callers:
+        clients.wait_for("us", "new")
+    assert "NoPrimary" not in bed.attempt("doctor").stdout
 
 
 @pytest.mark.slow

@@ -37,7 +37,14 @@ package struct PrimarySwitch: Sendable {
     }
     var request = request
     state.wanted = SlicePrimary(service, in: target)
-    let cut = state.awaited.filter(unheard.contains)
+    let gone = state.awaited.filter { slice.member($0) == nil }
+    if let first = gone.first, !isForced {
+      throw AdminError(
+        .failed,
+        "\(first) has left the slice, so it cannot confirm that it has closed \(service); nothing was sent",
+        fix: "Stop the database there, and add --force. That can lose writes.")
+    }
+    let cut = gone + state.awaited.filter(unheard.contains)
     if !cut.isEmpty, !isForced {
       throw AdminError(
         .failed,

@@ -85,7 +85,9 @@ struct PrimaryDiagnosis {
         ))
     }
     let awaited = state.awaited.prefix(8).joined(separator: ", ")
-    if state.serving == nil {
+    if state.serving == nil, let problem = removedPrimary(of: name, state, exports) {
+      out.append(problem)
+    } else if state.serving == nil {
       let reason =
         !awaited.isEmpty
         ? "the switch to \(target) waits for \(awaited), whose own clients may still write there"
@@ -103,6 +105,25 @@ struct PrimaryDiagnosis {
           fix: "Check that the peers and node agents there run."))
     }
     return out
+  }
+
+  /// Returns the problem of a name that waits for a cluster that is no longer a member.
+  private func removedPrimary(
+    of name: ServiceName, _ state: PrimaryState, _ exports: [ServiceExport]
+  ) -> Problem? {
+    // A peer outside the slice has no records, so its token can be that of an old takeover.
+    let holders = state.records.isEmpty ? [] : state.token.map { [$0.holder] } ?? state.awaited
+    let named = holders + [state.wanted?.cluster].compactMap { $0 }
+    guard let gone = named.first(where: { slice.member($0) == nil }) else { return nil }
+    let next = (named + exports.map(\.cluster)).first {
+      slice.member($0) != nil && !drained.contains($0)
+    }
+    let command = "starling switch \(name) --to \(next ?? "CLUSTER")"
+    return Problem(
+      code: .noPrimary, message: "no cluster serves it: its primary \(gone) has left the slice",
+      fix: holders.contains(gone)
+        ? "Promote a standby, and switch to its cluster, as in `\(command) --force`."
+        : "Switch to the cluster that has the writable database, as in `\(command)`.")
   }
 
   /// Returns why the clients do not reach a primary that has opened the Service.

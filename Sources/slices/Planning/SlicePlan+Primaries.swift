@@ -16,7 +16,11 @@ extension PlanRules {
     slice.dns = manifest.dns
     for (index, primary) in manifest.traffic.primaries.enumerated() {
       let (path, isNew) = ("spec.traffic.primaries[\(index)]", !before.contains(primary.service))
-      if !members.contains(primary.cluster), current.members[primary.cluster] == nil || isNew {
+      // `switch` moves the names of a removed cluster one at a time.
+      let isSigned = signed.contains {
+        ($0.service, $0.cluster) == (primary.service, primary.cluster)
+      }
+      if !members.contains(primary.cluster), !isSigned {
         errors.add(
           "\(path).cluster", "\(primary.cluster) is not a member; switch \(primary.service) to one",
           allowed: members.prefix(16).joined(separator: ", "))

@@ -157,6 +157,7 @@ extension AdminSession {
         let warnings = loss.map { $0.text(style: output, canRollBack: false) }
         print(removal.text(style: output) + warnings.joined())
       }
+      warnOfPrimaries(in: cluster, state.snapshot)
       try preview(["remove cluster \(cluster)"], writes: removal.writes)
       _ = try keyPath()
       try confirm("Remove cluster \(cluster)?", isConfirmed: request.isConfirmed)
@@ -182,6 +183,17 @@ extension AdminSession {
       }
       await sealUsedTokens(state, client, ended: changeset.floors)
       try report.checkArrival()
+    }
+  }
+
+  /// A removed cluster cannot hand a name over, so only a forced switch moves it afterwards.
+  private func warnOfPrimaries(in cluster: String, _ snapshot: RegisterSnapshot) {
+    for slice in ClustersetView(snapshot.table).slices(of: cluster) {
+      for primary in slice.traffic.primaries where primary.cluster == cluster {
+        note(
+          "warning: \(cluster) is the primary of \(primary.service), so no cluster will serve it. Run `starling switch \(primary.service) --to CLUSTER` first. Afterwards that needs --force, and does not reset open connections"
+        )
+      }
     }
   }
 
