@@ -101,6 +101,12 @@ def test_the_advice_for_a_removed_primary_moves_each_of_its_names(bed):
     assert "is the primary" not in bed.starling("delete", "cluster", "asia", "--force", "--plan")
     assert "eu is the primary of shop/db" in bed.starling("delete", "cluster", "eu", "--force", "--yes")
 
+    assert "eu was removed as the primary" in bed.attempt("invite", "eu").stderr
+    manifest = bed.manifest()
+    entries = manifest["spec"]["traffic"].pop("primaries")
+    bed.starling("apply", "-f", "-", "--yes", text=json.dumps(manifest))
+    assert bed.manifest()["spec"]["traffic"]["primaries"] == entries
+
     refused = bed.attempt(*primaries.switch(bed, "us"))
     assert refused.returncode == 1 and "eu has left the slice" in refused.stderr
     findings = json.loads(bed.attempt("doctor", "-o", "json").stdout)["findings"]
@@ -112,6 +118,7 @@ def test_the_advice_for_a_removed_primary_moves_each_of_its_names(bed):
     for clients in callers:
         clients.wait_for("us", "new")
     assert "NoPrimary" not in bed.attempt("doctor").stdout
+    bed.starling("invite", "eu")
 
 
 @pytest.mark.slow

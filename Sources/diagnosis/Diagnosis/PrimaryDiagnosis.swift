@@ -116,13 +116,13 @@ struct PrimaryDiagnosis {
     let named = holders + [state.wanted?.cluster].compactMap { $0 }
     guard let gone = named.first(where: { slice.member($0) == nil }) else { return nil }
     let next = (named + exports.map(\.cluster)).first {
-      slice.member($0) != nil && !drained.contains($0)
+      slice.member($0) != nil && !drained.contains($0) && slice.drains[name]?[$0] == nil
     }
     let command = "starling switch \(name) --to \(next ?? "CLUSTER")"
     return Problem(
       code: .noPrimary, message: "no cluster serves it: its primary \(gone) has left the slice",
       fix: holders.contains(gone)
-        ? "Promote a standby, and switch to its cluster, as in `\(command) --force`."
+        ? "Stop the database in \(gone), promote a standby, and switch to its cluster, as in `\(command) --force`."
         : "Switch to the cluster that has the writable database, as in `\(command)`.")
   }
 

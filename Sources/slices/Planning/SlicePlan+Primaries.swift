@@ -25,6 +25,13 @@ extension PlanRules {
           "\(path).cluster", "\(primary.cluster) is not a member; switch \(primary.service) to one",
           allowed: members.prefix(16).joined(separator: ", "))
       }
+      // The records name the holder only by its name, so a new cluster would open the service with whatever data it has.
+      if isSigned, members.contains(primary.cluster), current.members[primary.cluster] == nil {
+        errors.add(
+          "spec.members",
+          "\(primary.cluster) was removed as the primary of \(primary.service); first run starling switch \(primary.service) --to CLUSTER --force, or starling export \(primary.service) --active-active"
+        )
+      }
       if manifest.network.overlay == .none {
         errors.add(path, "a slice with overlay none cannot close a service")
       }
@@ -71,8 +78,7 @@ extension SliceManifest {
   func keepingPrimaries(in source: some RegisterSource) -> SliceManifest {
     var out = self
     out.traffic.primaries += CurrentSlice.primaries(of: name, in: source).filter { old in
-      members.contains { $0.cluster == old.cluster }
-        && !traffic.primaries.contains { $0.service == old.service }
+      !traffic.primaries.contains { $0.service == old.service }
     }
     return out
   }
