@@ -114,11 +114,13 @@ def test_the_advice_for_a_removed_primary_moves_each_of_its_names(bed):
     assert len(advice) == len(servers)
     for text in advice:
         bed.starling(*shlex.split(re.search(r"`starling (.*?)`", text)[1]), "--yes")
-    # Open connections to a removed member are not reset (docs/reference/known-issues.md).
     for clients in callers:
         clients.wait_for("us", "new")
     assert "NoPrimary" not in bed.attempt("doctor").stdout
     bed.starling("invite", "eu")
+    # This fails while open connections to a removed member are not reset (docs/reference/known-issues.md).
+    for clients in callers:
+        clients.wait_for("us")
 
 
 @pytest.mark.slow
